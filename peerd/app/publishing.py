@@ -153,6 +153,8 @@ class Publishing:
         for gateway, ports in commit.hop_services:
             if self._gateways is not None:
                 self._gateways.lead_to_hop(gateway, ports)
+        if self._gateways is not None and commit.subset_groups:
+            self._gateways.reserve_addresses(commit.subset_groups)
         if commit.federation:
             self._changed.set()
 

@@ -26,6 +26,7 @@ from peerd.model.mirror import Mirror, Mirrored, MirrorKey, MirrorUse
 from peerd.model.record import Record
 from peerd.model.rollout import RolloutKey, WaypointComparison
 from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService
+from peerd.model.subset_addresses import RemoteGroup, SubsetRoute
 from peerd.model.trust_domains import Refusal
 
 
@@ -135,3 +136,11 @@ class Commit(Record, frozen=True):
     hop_callers: tuple[tuple[str, HopCallers | None], ...] = ()
     hop_relay: tuple[tuple[str, HopRelay | None], ...] = ()
     issuer: tuple[tuple[str, str | None], ...] = ()
+
+    # -- for subsets, which also use the hop's listeners, targets and probes -----------------------------
+
+    # The groups that need an address, each with the key of our Gateway.
+    subset_groups: tuple[tuple[RemoteGroup, str | None], ...] = ()
+    # By `<host>:<port>`.
+    subset_routes: tuple[tuple[str, tuple[SubsetRoute, ...] | None], ...] = ()
+    subset_callers: tuple[tuple[str, HopCallers | None], ...] = ()

@@ -14,6 +14,7 @@ This file connects the collections, in dependency order. The rules are in these 
     network/         which calls between clusters the NetworkPolicies drop
     differences/     how clusters differ in the policies of a service
     routing/         where calls go
+    subsets/         which Pods of peers a DestinationRule's subsets get
     mirrors/         what istiod sees of each peer in mode addon
     global_entries/  the objects through which an istiod serves global names
     local_weights/   the WorkloadEntries that give our own Pods a weight
@@ -70,7 +71,7 @@ from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault, keyed
 from peerd.derive.routing.backend_steering import BackendSteering
-from peerd.derive.routing.backends import Backends
+from peerd.derive.routing.backends import Backends, SubsetStatus
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
 from peerd.derive.routing.istiod_hop_routes import IstiodHopRoutes
@@ -82,6 +83,9 @@ from peerd.derive.routing.served_names import ServedNames
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import affected_by_links, by_link, unusual_routes
 from peerd.derive.routing.weights import Weights
+from peerd.derive.subsets.assignments import SubsetAssignments
+from peerd.derive.subsets.gateway_routes import SubsetGatewayRoutes
+from peerd.derive.subsets.status import SubsetStatuses
 from peerd.derive.workloads.endpoints import Endpoints
 from peerd.derive.workloads.ownership import Ownership
 from peerd.derive.workloads.pods import Pods
@@ -314,13 +318,13 @@ class World:
             offers = past.add_to(engine, offers)
         differences = self._compare_policies(given, tables, offers)
         generation = self._generation(given, tables)
-        assignments, mirrors, gateway = generation.for_addon(self.flat.owned)
+        assignments, mirrors, gateway, subsets = generation.for_addon(self.flat.owned)
         self._commit_as("hop_replicas", gateway.probed)
         self._commit_as("mirrors", mirrors.networks.mirrors)
         self._commit_as("mirrored", *mirrors.tables)
         self._commit_as("mirror_uses", mirrors.uses)
         routes = engine.derive("unusual routes by name", assignments, lambda _c, _k, to: to.routes or None)
-        backends = Backends(engine, given, tables.routing, assignments)
+        backends = Backends(engine, given, tables.routing, assignments, self._serve_subsets(given, subsets))
         status = NameStatus(engine, given, tables, obstacles, routes, backends=backends.table)
         self._commit_objects(given, generation, status)
         self._commit_as("hop_routes", IstiodHopRoutes(engine, given, tables, assignments).table)
@@ -329,6 +333,21 @@ class World:
         self._report(BackendSteering(engine, given, tables.steering.table).diagnostics)
         self._report(RefusedRequests(engine, self.global_services, tables.ingresses, assignments).diagnostics)
         return ServedNames(given, tables, differences, routes, assignments.values)
+
+    def _serve_subsets(
+        self, given: GivenWorkloads, subsets: SubsetAssignments
+    ) -> Collection[str, SubsetStatus]:
+        """Commit what our gateway needs for subsets, and return their status."""
+        gateway, addresses = SubsetGatewayRoutes(self.engine, given, subsets), subsets.addresses
+        self._commit_as("hop_listeners", addresses.listeners)
+        self._commit_as("hop_replicas", addresses.probed)
+        self._commit_as("hop_targets", gateway.targets)
+        self._commit_as("subset_callers", addresses.callers)
+        self._commit_as("subset_routes", gateway.routes)
+        self._commit_as("subset_groups", gateway.wanted)
+        status = SubsetStatuses(self.engine, given, subsets.table)
+        self._report(status.diagnostics)
+        return status.table
 
     def _without_mirrors(
         self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers, obstacles: Obstacles

@@ -15,8 +15,16 @@ import structlog
 
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.gateway.issuers import with_issuer
-from peerd.gateway.manifests import RESOURCES, Installation, ParameterError, service_of_hop, workloads
+from peerd.gateway.manifests import (
+    RESOURCES,
+    Installation,
+    ParameterError,
+    service_of_hop,
+    services_of_subsets,
+    workloads,
+)
 from peerd.gateway.parameters import read
+from peerd.gateway.subset_addresses import AddressReservations
 from peerd.identity.trusted_domains import Entry
 from peerd.kube.base import FORBIDDEN, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
@@ -25,11 +33,13 @@ from peerd.kube.objects import Ref, live_object
 from peerd.kube.pace import keep_working
 from peerd.kube.resources import AUTOSCALER, CONFIG_MAP, DEPLOYMENT, SERVICE, Resource
 from peerd.kube.writer import Writer
+from peerd.limits import SUBSET_ADDRESSES
 from peerd.model.address import parse_number
 from peerd.model.key import BareMetadata
-from peerd.model.keys import ISSUERS, REPLICAS_LEFT
+from peerd.model.keys import ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.subset_addresses import RemoteGroup, decode_reservations, subset_service
 from peerd.publish.gateway_conditions import GatewayFacts, service_addresses
 
 log = structlog.get_logger("peerd.gateways")
@@ -69,6 +79,8 @@ class GatewayController:
         self._now = now
         self._issuer = ""
         self._hop_ports: dict[str, tuple[int, ...]] = {}
+        self._groups: dict[RemoteGroup, str] = {}  # that need an address, with the key of its Gateway
+        self._reservations: dict[ObjectKey, AddressReservations] = {}
         self._listed: tuple[Entry, ...] = ()
         self._gateways: dict[ObjectKey, Gateway] = {}
         self._wanted: dict[ObjectKey, frozenset[Ref]] = {}
@@ -116,6 +128,14 @@ class GatewayController:
             self._hop_ports[gateway] = ports
         self._wake.set()
 
+    def reserve_addresses(self, changes: Sequence[tuple[RemoteGroup, str | None]]) -> None:
+        """Receive the groups that need an address for subsets, each with its Gateway; None if no longer."""
+        for group, gateway in changes:
+            self._groups.pop(group, None)
+            if gateway:
+                self._groups[group] = gateway
+        self._wake.set()
+
     def settle(self) -> None:
         """Record that the source has reported all Gateways."""
         self._settled = True
@@ -131,6 +151,8 @@ class GatewayController:
     async def _work(self) -> float:
         if self._settled and self._installation.ca and self._permit.remaining() > 0:
             await self._bring()
+        else:
+            self._reservations.clear()  # another replica may change them
         return _LOOK
 
     async def _bring(self) -> None:
@@ -163,6 +185,7 @@ class GatewayController:
             for ref in self._wanted.pop(key, frozenset()):
                 self._writer.ensure(ref, None, order=RESOURCES.index(ref.resource))
             self._facts.pop(key, None)
+            self._reservations.pop(key, None)
         here = [(key, gateway) for key, gateway in self._gateways.items() if key.namespace == namespace]
         accounts: dict[str, str] = {}
         unclear = False
@@ -172,6 +195,7 @@ class GatewayController:
             name = gateway.service_account
             other = accounts.setdefault(name, key.name)
             left = _replicas_left(key.name, objects)
+            self._reserve(key, objects[SERVICE])
             facts = await self._one(key, gateway, other if other != key.name else "", left)
             unclear = unclear or bool(facts.problem)
             self._tell(key, facts)
@@ -181,6 +205,17 @@ class GatewayController:
         for ref in self._writer.unrequested():
             if ref.resource in RESOURCES and ref.namespace == namespace and not ref.subresource:
                 self._writer.ensure(ref, None, order=RESOURCES.index(ref.resource))
+
+    def _reserve(self, key: ObjectKey, services: Sequence[Mapping[str, Any]]) -> None:
+        """Update a Gateway's addresses for subsets. *services* are those that exist in its namespace."""
+        notes = {tree["metadata"]["name"]: tree["metadata"].get("annotations") or {} for tree in services}
+        live = {
+            number: decode_reservations(notes[name].get(SUBSET_RESERVATIONS, ""))
+            for number in range(SUBSET_ADDRESSES.value)
+            if (name := subset_service(key.name, number)) in notes
+        }
+        wanted = {group for group, gateway in self._groups.items() if gateway == str(key)}
+        self._reservations.setdefault(key, AddressReservations()).update(live, wanted, self._now())
 
     def _miss(self, namespace: str, objects: Mapping[Resource, Sequence[Mapping[str, Any]]]) -> None:
         """Tell the writer which wanted objects are missing from *objects*, because a user deleted them."""
@@ -252,6 +287,7 @@ class GatewayController:
         )
         if ports := self._hop_ports.get(str(key)):
             manifests |= service_of_hop(gateway, ports)
+        manifests |= services_of_subsets(gateway, self._reservations[key].addresses)
         for ref, manifest in manifests.items():
             self._writer.ensure(ref, manifest, order=RESOURCES.index(ref.resource), exact=False)
         for ref in self._wanted.get(key, frozenset()) - manifests.keys():

@@ -14,12 +14,22 @@ from peerd import limits
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_clusters import CONNECTION_WINDOW, speak_http
-from peerd.gateway.envoy_hop_routes import HEADERS, RELAY_CLUSTER, ROUTE_NAME, attempts_cluster
+from peerd.gateway.envoy_groups import GROUP_HEADER
+from peerd.gateway.envoy_hop_routes import (
+    CONFIRM_FILTER,
+    HEADERS,
+    PORT_HEADER,
+    RELAY_CLUSTER,
+    ROUTE_NAME,
+    SUBSET_ROUTES,
+    attempts_cluster,
+    target_cluster,
+)
 from peerd.gateway.envoy_listeners import TUNNEL_LOG, encode_chains, hbone_chain, hbone_manager, set_headers
 from peerd.gateway.envoy_packing import number, packed, resource
-from peerd.gateway.envoy_routes import LUA_FILTER, issuer_script
+from peerd.gateway.envoy_routes import LUA_FILTER, issuer_script, script
 from peerd.model.address import parse_ip
-from peerd.model.gateway_config import GatewayListener
+from peerd.model.gateway_config import GatewayListener, ListenerKind
 from peerd.model.hop import HopTarget
 from peerd.model.resource import CLUSTER, Resource
 
@@ -64,25 +74,29 @@ _POOL_KEY = pb.SetFilterState.FilterStateValue(
 
 
 def encode_hop_listener(listener: GatewayListener) -> Resource:
-    manager = hbone_manager({**TUNNEL_LOG, "direction": "hop"})
-    manager.stat_prefix = "hop"
+    """Return the listener of the local hop, or one behind an address for subsets."""
+    manager = hbone_manager({**TUNNEL_LOG, "direction": listener.kind.value})
+    manager.stat_prefix = listener.kind.value
     manager.codec_type = pb.HttpConnectionManager.CODEC_AUTO  # peerd speaks HTTP/1.1 here
     manager.early_header_mutation_extensions.append(set_headers(HEADERS))
     # The script is not part of the routes, because these change often, and it would lose what it remembers.
-    script = next(each for each in manager.http_filters if each.name == LUA_FILTER)
-    script.disabled = False
-    script.typed_config.value = pb.Lua(default_source_code=issuer_script()).SerializeToString()
+    admit = next(each for each in manager.http_filters if each.name == LUA_FILTER)
+    admit.disabled = False
+    admit.typed_config.value = pb.Lua(default_source_code=issuer_script()).SerializeToString()
     pools = packed(
         "extensions.filters.http.set_filter_state.v3.Config",
         pb.HttpSetFilterState(on_request_headers=[_POOL_KEY]),
     )
     manager.http_filters.insert(0, pb.Filter(name="envoy.filters.http.set_filter_state", typed_config=pools))
-    return encode_chains(listener, [hbone_chain(manager, ROUTE_NAME)])
-
-
-def target_cluster(key: str) -> str:
-    """No authority has this form, so a peer cannot call another peer through our gateway."""
-    return f"hop/{key}"
+    if listener.kind is not ListenerKind.SUBSETS:
+        return encode_chains(listener, [hbone_chain(manager, ROUTE_NAME)])
+    manager.early_header_mutation_extensions.append(set_headers({PORT_HEADER: str(listener.port)}))
+    source = pb.Lua(default_source_code=script("confirm_group", GROUP_HEADER=GROUP_HEADER))
+    confirm = pb.Filter(
+        name=CONFIRM_FILTER, typed_config=packed("extensions.filters.http.lua.v3.Lua", source)
+    )
+    manager.http_filters.insert(0, confirm)
+    return encode_chains(listener, [hbone_chain(manager, SUBSET_ROUTES)])
 
 
 def encode_target(key: str, target: HopTarget) -> Resource:

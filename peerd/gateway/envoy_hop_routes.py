@@ -11,6 +11,7 @@ from google.protobuf.duration_pb2 import Duration
 from google.protobuf.wrappers_pb2 import UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway.envoy_groups import GROUP_HEADER
 from peerd.gateway.envoy_packing import resource
 from peerd.gateway.envoy_routes import (
     CALLER_HEADER,
@@ -27,9 +28,14 @@ from peerd.model.gateway_config import CHOSEN_CLUSTERS
 from peerd.model.hop import HopCallers, HopChoice, HopRoute
 from peerd.model.identity import SpiffeId
 from peerd.model.resource import ROUTE, Resource
+from peerd.model.subset_addresses import SubsetRoute
 
 ROUTE_NAME = "hop"
 RELAY_CLUSTER = "hop-relay"
+SUBSET_ROUTES = "subsets"
+CONFIRM_FILTER = "confirm-group"
+PORT_HEADER = "x-peerd-port"
+"""A listener for subsets puts its port here, whatever the caller has sent."""
 
 # Names of routes, for the access log.
 IMPORTED, NOT_IMPORTED, OTHER_CLUSTER, PEERD = "imported", "not-imported", "caller-of-other-cluster", "peerd"
@@ -43,6 +49,11 @@ HEADERS = {
 """The listener sets these headers, whatever the caller has sent."""
 
 
+def target_cluster(key: str) -> str:
+    """No authority has this form, so a peer cannot call another peer through our gateway."""
+    return f"hop/{key}"
+
+
 def attempts_cluster(keys: Sequence[str]) -> str:
     """Return the name of the Envoy cluster that tries these targets in turn."""
     return f"hop-attempts/{','.join(keys)}"
@@ -51,18 +62,36 @@ def attempts_cluster(keys: Sequence[str]) -> str:
 def encode_routes(
     callers: HopCallers, peerd: SpiffeId, revoked: Iterable[str], hosts: Iterable[pb.VirtualHost]
 ) -> Resource:
+    """Return the routes of the local hop. *peerd* may also call any address."""
+    relay = pb.RouteAction(cluster=RELAY_CLUSTER, timeout=Duration())
+    relay.upgrade_configs.add(upgrade_type="CONNECT").connect_config.SetInParent()
+    return _routes(
+        ROUTE_NAME, callers, revoked, hosts, pb.Route(name=PEERD, match=_from(f"{peerd},"), route=relay)
+    )
+
+
+def encode_subset_routes(
+    callers: HopCallers, revoked: Iterable[str], hosts: Iterable[pb.VirtualHost]
+) -> Resource:
+    """Return the routes of all listeners for subsets."""
+    return _routes(SUBSET_ROUTES, callers, revoked, hosts)
+
+
+def _routes(
+    table: str,
+    callers: HopCallers,
+    revoked: Iterable[str],
+    hosts: Iterable[pb.VirtualHost],
+    *others: pb.Route,
+) -> Resource:
+    """Return routes that admit only *callers*. *others* apply to the names that *hosts* lack."""
     first, last = refusals(revoked)
     checked = refusal(OTHER_CLUSTER, 403, _from(f"spiffe://{callers.trust_domain}/"))
     checked.metadata.filter_metadata[LUA_FILTER].update({OTHER_NAMES: ",".join(callers.issuers)})
     unchecked = [*first, checked, refusal(OTHER_CLUSTER, 403, connect()), *last]
-    relay = pb.RouteAction(cluster=RELAY_CLUSTER, timeout=Duration())
-    relay.upgrade_configs.add(upgrade_type="CONNECT").connect_config.SetInParent()
-    unknown = [
-        pb.Route(name=PEERD, match=_from(f"{peerd},"), route=relay),
-        refusal(NOT_IMPORTED, 503, connect()),
-    ]
+    unknown = [*others, refusal(NOT_IMPORTED, 503, connect())]
     routes = pb.RouteConfiguration(
-        name=ROUTE_NAME,
+        name=table,
         vhost_header=CLUSTER_HEADER,
         request_headers_to_remove=[
             name for name in HEADERS if name != CALLER_HEADER or not callers.are_named
@@ -73,7 +102,7 @@ def encode_routes(
             *hosts,
         ],
     )
-    return resource(ROUTE_NAME, ROUTE, routes)
+    return resource(table, ROUTE, routes)
 
 
 def virtual_host(route: HopRoute, authorities: Iterable[str]) -> pb.VirtualHost:
@@ -84,6 +113,35 @@ def virtual_host(route: HopRoute, authorities: Iterable[str]) -> pb.VirtualHost:
         domains=sorted(CHOSEN_CLUSTERS + each for each in authorities),
         routes=[*of_envoys, *near, _forward(route.choices)],
     )
+
+
+def subset_host(authority: str, routes: Iterable[SubsetRoute]) -> pb.VirtualHost:
+    """Return the routes of one name on the listeners for subsets. A port without a group is refused."""
+    forwards = [forward for route in routes for forward in _forward_group(route)]
+    return pb.VirtualHost(
+        name=IMPORTED,
+        domains=[CHOSEN_CLUSTERS + authority],
+        routes=[*forwards, refusal(NOT_IMPORTED, 503, connect())],
+    )
+
+
+def _forward_group(route: SubsetRoute) -> Iterator[pb.Route]:
+    """Yield the routes that lead one port to a peer. confirm_group.lua reads their metadata."""
+    on_port = pb.HeaderMatcher(name=PORT_HEADER, string_match=pb.StringMatcher(exact=str(route.port)))
+    action = pb.RouteAction(
+        cluster=target_cluster(route.target), timeout=Duration(), retry_policy=retries("5xx", 2)
+    )
+    ask = pb.HeaderValueOption(
+        header=pb.HeaderValue(key=GROUP_HEADER, value=route.selector),
+        append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD,
+    )
+    for match in [_from(f"{identity},") for identity in route.only_for] or [connect()]:
+        match.headers.append(on_port)
+        forward = pb.Route(name=IMPORTED, match=match, route=action, request_headers_to_add=[ask])
+        forward.metadata.filter_metadata[CONFIRM_FILTER].update({GROUP_HEADER: route.selector})
+        yield forward
+    if route.only_for:
+        yield pb.Route(name=IMPORTED, match=connect(on_port), route=action)
 
 
 def _from(prefix: str) -> pb.RouteMatch:

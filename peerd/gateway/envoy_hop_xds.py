@@ -1,4 +1,4 @@
-"""Turns commits into the resources of the local hop."""
+"""Turns commits into the resources of the local hop, and of the addresses for subsets."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -10,9 +10,16 @@ from peerd.gateway.envoy_hop import (
     encode_hop_listener,
     encode_relay,
     encode_target,
-    target_cluster,
 )
-from peerd.gateway.envoy_hop_routes import RELAY_CLUSTER, attempts_cluster, encode_routes, virtual_host
+from peerd.gateway.envoy_hop_routes import (
+    RELAY_CLUSTER,
+    attempts_cluster,
+    encode_routes,
+    encode_subset_routes,
+    subset_host,
+    target_cluster,
+    virtual_host,
+)
 from peerd.model.clock import Clock
 from peerd.model.hop import HopCallers, HopRoute
 from peerd.model.identity import SpiffeId
@@ -31,6 +38,8 @@ class HopResources:
         self._peerd = namespace, account
         self._callers: HopCallers | None = None
         self._revoked: tuple[str, ...] = ()
+        self._subset_callers: HopCallers | None = None
+        self._subset_hosts: dict[str, pb.VirtualHost] = {}  # by authority
         self._routes: dict[str, HopRoute] = {}  # by authority
         self._authorities: dict[HopRoute, set[str]] = {}
         self._hosts: dict[HopRoute, pb.VirtualHost] = {}
@@ -47,17 +56,32 @@ class HopResources:
         for _, callers in commit.hop_callers:
             yield from self._cluster(RELAY_CLUSTER, encode_relay() if callers else None)
             self._callers = callers or HopCallers("", ())  # connections may outlive their listener
+        yield from self._subset_routes(commit, revoked)
         if self._callers and (commit.hop_callers or commit.hop_routes or revoked != self._revoked):
-            self._revoked = revoked
             hosts = sorted(self._hosts.values(), key=lambda host: host.domains[0])
             peerd = SpiffeId(self._callers.trust_domain, *self._peerd)
             routes = encode_routes(self._callers, peerd, revoked, hosts)
             yield ResourceChange(ROUTE, routes.name, routes)
+        self._revoked = revoked
         for name, since in list(self._unused.items()):
             if self._clock.monotonic() < since + UNUSED_SECONDS:
                 break
             del self._unused[name]
             yield ResourceChange(CLUSTER, name, None)
+
+    def _subset_routes(self, commit: Commit, revoked: tuple[str, ...]) -> Iterator[ResourceChange]:
+        for authority, routes in commit.subset_routes:
+            self._subset_hosts.pop(authority, None)
+            if routes:
+                self._subset_hosts[authority] = subset_host(authority, routes)
+        for _, callers in commit.subset_callers:
+            self._subset_callers = callers or HopCallers("", ())
+        if self._subset_callers and (
+            commit.subset_callers or commit.subset_routes or revoked != self._revoked
+        ):
+            hosts = (self._subset_hosts[authority] for authority in sorted(self._subset_hosts))
+            table = encode_subset_routes(self._subset_callers, revoked, hosts)
+            yield ResourceChange(ROUTE, table.name, table)
 
     def _note_routes(self, commit: Commit) -> dict[HopRoute, None]:
         """Return the routes that have gained or lost a name."""

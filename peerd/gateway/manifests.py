@@ -16,6 +16,7 @@ from typing import Any
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.hop.links import wants_hop
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.gateway.pod_settings import EXIT_SECONDS, PodSettings, pod_settings
 from peerd.identity.trusted_domains import Entry, approved_roots, joined, pod_labels, under_own_roots
 from peerd.kube import resources
@@ -28,6 +29,7 @@ from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, hop_service
 from peerd.model.keys import GENERATED_LABEL, ISSUERS, REPLICAS_LEFT, SERVICE_TYPE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
+from peerd.model.subset_addresses import FIRST_SUBSET_PORT, Reservations, encode_reservations, subset_service
 
 RESOURCES = (
     resources.SERVICE_ACCOUNT,
@@ -164,13 +166,32 @@ def workloads(
 
 def service_of_hop(gateway: Gateway, ports: Sequence[int]) -> dict[Ref, dict[str, Any]]:
     """Return the Service that leads *ports* to the local hop. Pods without the hop are left out."""
-    name = hop_service(gateway.metadata.name)
+    return _inner_service(
+        gateway, hop_service(gateway.metadata.name), dict.fromkeys(ports, HOP_PORT_NAME), {}
+    )
+
+
+def services_of_subsets(gateway: Gateway, addresses: Sequence[Reservations]) -> dict[Ref, dict[str, Any]]:
+    """Return a Service for each of the gateway's *addresses* for subsets."""
+    services = {}
+    for number, reservations in enumerate(addresses):
+        name, ports = subset_service(gateway.metadata.name, number), {HBONE_PORT: FIRST_SUBSET_PORT + number}
+        services |= _inner_service(
+            gateway, name, ports, {keys.SUBSET_RESERVATIONS: encode_reservations(reservations)}
+        )
+    return services
+
+
+def _inner_service(
+    gateway: Gateway, name: str, targets: Mapping[int, int | str], annotations: Mapping[str, str]
+) -> dict[Ref, dict[str, Any]]:
+    """Return a Service by which our own proxies call the gateway. *targets* has the target of each port."""
     # Envoys need no cluster for it.
-    metadata = _metadata(gateway, name) | {"annotations": {keys.ISTIO_EXPORT_TO.name: "~"}}
+    metadata = _metadata(gateway, name) | {"annotations": {keys.ISTIO_EXPORT_TO.name: "~", **annotations}}
     del metadata["labels"][keys.GATEWAY_NAME]  # that label marks the Service which peers call
     entries = [
-        {"name": f"tcp-{port}", "port": port, "targetPort": HOP_PORT_NAME, "protocol": "TCP"}
-        for port in ports
+        {"name": f"tcp-{port}", "port": port, "targetPort": target, "protocol": "TCP"}
+        for port, target in targets.items()
     ]
     tree = {"metadata": metadata, "spec": {"selector": _selector(gateway), "ports": entries}}
     return {Ref(resources.SERVICE, gateway.metadata.namespace, name): tree}

@@ -94,7 +94,7 @@ def _service(name: str, service: MirrorService) -> _Tree:
 
 
 def _pod(pod: MirrorPod) -> _Tree:
-    """Return the metadata, spec and status of a mirrored Pod, which is always running and ready."""
+    """Return the metadata, spec and status of a mirrored Pod, which is ready if it has an address."""
     ports = [{"name": name, "protocol": "TCP", "containerPort": number} for name, number in pod.ports]
     annotations = {keys.REDIRECTION.name: "enabled"} if pod.ambient else {}
     # For Envoys, istiod looks up a Pod's Node only once, and may not have it yet.
@@ -114,7 +114,9 @@ def _pod(pod: MirrorPod) -> _Tree:
             "podIP": pod.addresses[0],
             "podIPs": [{"ip": address} for address in pod.addresses],
             "conditions": [{"type": "Ready", "status": "True"}],
-        },
+        }
+        if pod.addresses
+        else {"phase": "Pending"},
     }
 
 

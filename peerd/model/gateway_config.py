@@ -37,12 +37,14 @@ class ListenerKind(StrEnum):
     """`hbone` terminates the outer tunnel of workloads in other clusters; `peers` forwards TLS to peerd.
 
     `sidecars` forwards TLS to Pods with a sidecar. `hop` takes our own ztunnels' calls to other clusters.
+    `subsets` does the same for our Envoys' calls to one group of Pods, and has many ports.
     """
 
     HBONE = "hbone"
     HOP = "hop"
     PEERS = "peers"
     SIDECARS = "sidecars"
+    SUBSETS = "subsets"
 
 
 class GatewayListener(Record, frozen=True):
@@ -57,7 +59,7 @@ class GatewayListener(Record, frozen=True):
 
     @property
     def name(self) -> str:
-        return f"{self.group}/{self.kind}"
+        return f"{self.group}/{self.kind}" + (f"-{self.port}" if self.kind is ListenerKind.SUBSETS else "")
 
     @property
     def group(self) -> str:

@@ -3,10 +3,12 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from msgspec.structs import replace
+
 from peerd.model.address import parse_ip
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort
-from peerd.model.keys import GENERATED_LABEL
+from peerd.model.keys import AUTO_ALLOCATE, GENERATED_LABEL, USE_WAYPOINT
 from peerd.model.kube.istio import WorkloadEntrySpec
 from peerd.model.record import Record
 
@@ -138,6 +140,15 @@ class GeneratedServiceEntry(Record, frozen=True):
     export_to: tuple[str, ...] = ()  # Istio's `exportTo`
     outside: Outside | None = None
     address: str = ""  # for its spec; without one, its addresses are in its status
+    endpoints: tuple[WorkloadEntrySpec, ...] = ()  # in the mesh; they replace the selector
+
+    def hidden(self, name: str) -> "GeneratedServiceEntry":
+        """Return a further entry for the same host, which can only add endpoints for Envoys.
+
+        It has no address, and is exported to nobody. So without this one, it takes no call past a policy.
+        """
+        labels = tuple(sorted({AUTO_ALLOCATE: "false", USE_WAYPOINT: "none"}.items()))
+        return replace(self, name=name, labels=labels, annotations=(), export_to=("~",), address="")
 
     @property
     def name_key(self) -> str:

@@ -279,6 +279,7 @@ ENTRY_TAKEOVER = _mark("peering.peerd.io/takeover", "ServiceEntry")
 ENTRY_CLUSTERS = _mark("peering.peerd.io/clusters", "ServiceEntry")
 ENTRY_ALIASES = _mark("solo.io/service-aliases")
 LINK_REVISION = _mark("peering.peerd.io/revision", LINK)
+SUBSET_RESERVATIONS = _mark("peering.peerd.io/subset-groups", "Service")  # subset_addresses.py
 REPLICAS_LEFT = _mark("peering.peerd.io/replicas", "Deployment")  # when its autoscaler was turned off
 
 _RESTRICTIONS = [key for key in KEYS.values() if key.restriction is not None]

@@ -111,7 +111,7 @@ class MirrorService(Record, frozen=True):
 class MirrorPod(Record, frozen=True):
     """A ready Pod. Behind a gateway it stands for any Pod of the peer, and nobody dials its address."""
 
-    addresses: tuple[str, ...]
+    addresses: tuple[str, ...]  # none: it only lends its labels to an endpoint, and is not ready
     account: str
     locality: Locality
     labels: _Pairs = ()

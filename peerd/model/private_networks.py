@@ -11,6 +11,7 @@ class PrivateNetwork(StrEnum):
     HOP = "peerd-hop."
     SIDECARS = "peerd-sidecars."
     SPREAD = "peerd-spread."
+    SUBSET = "peerd-subset."
     IDENTITIES = "peerd-identities."
     LOCAL = "peerd-local."
 

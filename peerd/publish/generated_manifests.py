@@ -119,7 +119,7 @@ def _service_entry(entry: GeneratedServiceEntry, takeover: Takeover | None, clus
         ENTRY_CLUSTERS: clusters,
         **dict(entry.annotations),
     }
-    spec = {
+    spec: dict[str, Any] = {
         "hosts": list(entry.hosts),
         "addresses": [entry.address] if entry.address else [],
         "location": "MESH_INTERNAL",
@@ -129,6 +129,9 @@ def _service_entry(entry: GeneratedServiceEntry, takeover: Takeover | None, clus
         "subjectAltNames": list(entry.subject_alt_names),
         "exportTo": list(entry.export_to),
     }
+    if entry.endpoints:
+        endpoints = [_nonempty(msgspec.to_builtins(endpoint)) for endpoint in entry.endpoints]
+        spec |= {"endpoints": endpoints, "workloadSelector": None}
     if entry.outside is not None:
         spec |= _outside(entry.outside, entry.ports)
     return {"metadata": _metadata(entry, entry.labels, annotations), "spec": _nonempty(spec)}

@@ -17,8 +17,9 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.mirrors.endpoint_groups import Spread, main_locality
 from peerd.derive.mirrors.networks import private_network, switched_network
 from peerd.derive.mirrors.placeholder_pods import locality_via_waypoint
-from peerd.derive.routing.assignment import EntryAssignment, LoadAssignment
+from peerd.derive.routing.assignment import EntryAssignment, LoadAssignment, PeerAssignment
 from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
+from peerd.derive.subsets.records import SubsetAssignment
 from peerd.model.address import Locality, ServicePorts, Workload
 
 # An import, its WorkloadEntry, and whether requests pass the peer's routes. The whole PeerAssignment would
@@ -40,12 +41,19 @@ class PeerGatewayEndpoints:
         assignments: Collection[str, LoadAssignment],
         switched_off: Collection[str, bool],
         spreads: Collection[tuple[str, str], Spread],
+        *,
+        subsets: Collection[str, SubsetAssignment],
     ) -> None:
         self._ports = given.global_services.ports
         self._gateways = given.gateways
         self._switched_off = switched_off
         self._spreads = spreads
-        peers = engine.derive_many("peers with an entry", assignments, _peers_with_entry)
+        peers = engine.derive_many(
+            "peers with an entry",
+            assignments,
+            lambda ctx, key, to: _peers_with_entry(key, to, ctx.same(subsets)),
+            joined=(subsets,),
+        )
         self.table = engine.derive_many("entries of peers", peers, self._gateway_workloads)
 
     def _gateway_workloads(self, ctx: Context, of: tuple[str, str], peer: _PeerEntry) -> dict[str, Workload]:
@@ -126,11 +134,20 @@ def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) 
 
 
 def _peers_with_entry(
-    _ctx: Context, key: str, assignment: LoadAssignment
+    key: str, assignment: LoadAssignment, subsets: SubsetAssignment | None
 ) -> dict[tuple[str, str], _PeerEntry]:
-    """Return the peers in *assignment* that need a WorkloadEntry, by the hostname's key and the link."""
+    """Return the peers in *assignment* that need a WorkloadEntry, by the hostname's key and the link.
+
+    An entry has only the weight that the groups of *subsets* leave to it.
+    """
+    rests = {to.peer.link: to.rest for to in subsets.peers} if subsets else {}
+
+    def with_rest(peer: PeerAssignment, entry: EntryAssignment) -> EntryAssignment:
+        is_divided = peer.link in rests and entry.is_selected and not peer.hop.balances
+        return replace(entry, weight=rests[peer.link]) if is_divided else entry
+
     return {
-        (key, to.link): (to.facts.imported, to.envoy.entry, to.envoy.passes_peer_routes)
+        (key, to.link): (to.facts.imported, with_rest(to, to.envoy.entry), to.envoy.passes_peer_routes)
         for to in assignment.peers
         if to.envoy.entry
     }

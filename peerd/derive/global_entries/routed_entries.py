@@ -62,10 +62,7 @@ class RoutedEntries:
     def _second_entry(
         self, ctx: Context, key: str, first: GeneratedServiceEntry
     ) -> dict[str, SecondServiceEntry]:
-        """Return the ServiceEntry that selects the peers of a mixed name, if Envoys may call that name.
-
-        It has no address, and is exported to nobody. So without the first, it takes no call past a policy.
-        """
+        """Return the ServiceEntry that selects the peers of a mixed name, if Envoys may call that name."""
         mixed = ctx.get(self._mixed, first.name_key)
         if (
             mixed is None
@@ -75,12 +72,6 @@ class RoutedEntries:
         ):
             return {}
         entry = replace(
-            first,
-            name=second_entry_name(first.hosts[0]),
-            selector=private_selector(first.hosts[0]),
-            labels=labels.freeze({keys.AUTO_ALLOCATE: "false", keys.USE_WAYPOINT: "none"}),
-            annotations=(),
-            export_to=("~",),
-            address="",
+            first.hidden(second_entry_name(first.hosts[0])), selector=private_selector(first.hosts[0])
         )
         return {f"ServiceEntry/{entry.namespace}/{entry.name}": SecondServiceEntry(entry, key)}

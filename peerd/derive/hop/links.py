@@ -21,7 +21,7 @@ from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.hop import HopProblem
 from peerd.model.record import Record
 
-_OLDEST_ENVOY = 40
+OLDEST_ENVOY = 40
 
 
 class HopLinkSelection(Record, frozen=True):
@@ -61,7 +61,7 @@ class HopLinks:
         self._all = engine.index("all gateways with a hop", self.gateways, lambda _key, _gateway: (ONLY,))
         self.table = engine.derive("links of the hop", self._all, self._select_links)
         self.table.common = True  # every import reads it
-        self.callers = engine.derive("callers of the hop", self._all, self._allowed_callers)
+        self.callers = engine.derive("callers of the hop", self._all, self.allowed_callers)
         self.listeners = engine.derive_many("listeners of the hop", self.gateways, _hop_listeners)
         self.services = engine.derive("Services of the hop", self.gateways, self._service_ports)
         self.diagnostics = (
@@ -107,8 +107,8 @@ class HopLinks:
             return HopProblem.HopBesideIstiod(*where)
         if mode.has_mirrors and gateway.key != first.key:
             return HopProblem.HopOnOtherGateway(*where, str(first.key))
-        if is_older_envoy(self._settings.envoy_image, _OLDEST_ENVOY):
-            return HopProblem.HopEnvoyTooOld(*where, _OLDEST_ENVOY)
+        if is_older_envoy(self._settings.envoy_image, OLDEST_ENVOY):
+            return HopProblem.HopEnvoyTooOld(*where, OLDEST_ENVOY)
         return HopProblem.HopPortTaken(*where, HOP_PORT) if _has_port_conflict(gateway) else None
 
     def _select_links(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> HopLinkSelection:
@@ -126,7 +126,7 @@ class HopLinks:
             hit(HOP_LINKS)
         return HopLinkSelection(frozenset(used[:limit]), frozenset(known[:limit]), len(used) > limit)
 
-    def _allowed_callers(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> HopCallers:
+    def allowed_callers(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> HopCallers:
         """Return the trust domain and the CA keys that a client's certificate must have to use the hop.
 
         Certificates outlive a rotation of the local CA's key, so the recent keys count too. Each gateway's

@@ -53,7 +53,7 @@ class HopUpstreams:
         )
         self.table = engine.union(
             "targets of the hop",
-            engine.derive("peers as targets of the hop", remote, _peer_upstream),
+            engine.derive("peers as targets of the hop", remote, peer_upstream),
             engine.derive_many("this cluster as a target of the hop", replicas.usable, _local_upstream),
         )
         self.addresses = engine.derive_many(
@@ -177,7 +177,7 @@ def _gateway_as_endpoint(
     )
 
 
-def _peer_upstream(_ctx: Context, _key: str, gateways: tuple[NetworkGateway, ...]) -> HopTarget:
+def peer_upstream(_ctx: Context, _key: str, gateways: tuple[NetworkGateway, ...]) -> HopTarget:
     """Return the hop's upstream for one peer: the HBONE addresses and the identities of its gateway."""
     return _upstream([(each, each.address.hbone_mtls_port) for each in gateways])
 

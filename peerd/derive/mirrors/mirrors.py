@@ -19,6 +19,7 @@ from peerd.derive.mirrors.spreading import Spreading
 from peerd.derive.names.istiod_scope import matching_labels
 from peerd.derive.routing.assignment import LoadAssignment, MirroredAssignment, mirrored_assignments_of
 from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.subsets.records import PeerMembers
 from peerd.model.address import Locality, Workload
 from peerd.model.generated import istiod_versions
 from peerd.model.keys import NETWORK
@@ -60,6 +61,8 @@ class MirrorContents:
         *,
         same_network_pods: Collection[tuple[str, str], Workload],
         missing_families: Collection[str, str],
+        subsets: Collection[tuple[str, str], PeerMembers],
+        groups: Collection[MirrorKey, Mirrored],
         own: Sequence[OwnMirror],
     ) -> None:
         self._settings = given.settings
@@ -67,20 +70,28 @@ class MirrorContents:
         self._direct = given.global_services.flat_endpoints
         self._flags = given.inputs.istiod
         self._spreads = spreading.table
+        self._subsets = subsets
         self.networks = networks = MirrorNetworks(
-            engine, given, tables, assignments, spreading.networks, missing_families=missing_families
+            engine,
+            given,
+            tables,
+            assignments,
+            spreading.networks,
+            missing_families=missing_families,
+            subsets=subsets,
         )
         mirrored_assignments = engine.derive_many("portions", assignments, mirrored_assignments_of)
         addressable = AddressablePods(engine, given, mirrored_assignments, same_network_pods)
-        same_network = SameNetworkPods(engine, given, mirrored_assignments, addressable.table)
+        same_network = SameNetworkPods(engine, given, mirrored_assignments, addressable.table, subsets)
         identities = IdentityMirror(engine, assignments, networks.mirrors)
         of_ztunnels = engine.union(
             "networks of all mirrors", networks.of_ztunnels, identities.network, *(to.network for to in own)
         )
         self.weighted_pods = same_network.weighted
         objects = (
+            groups,
             engine.derive_many(
-                "objects of portions", mirrored_assignments, self._objects, joined=(self._spreads,)
+                "objects of portions", mirrored_assignments, self._objects, joined=(self._spreads, subsets)
             ),
             *same_network.objects,
             identities.objects,
@@ -112,6 +123,8 @@ class MirrorContents:
             istiods = (
                 istiod_versions(ctx.get(self._flags, ONLY)) if mirrored.peer.envoy.sidecar_weight else []
             )
+            if divided := ctx.same(self._subsets):
+                mirrored = replace(mirrored, peer=mirrored.peer.with_envoy(weight=divided.rest))
             pods = PlaceholderPods(mirrored, self._mesh.of(ctx).network, istiods, ctx.same(self._spreads))
             return {key: service, **pods.objects}
         ports = tuple(replace(port, target=port_name(port.number)) for port in service.ports)

@@ -24,6 +24,7 @@ from peerd.derive.names.generated_names import label_value, mirrored_name
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import LoadAssignment, PeerAssignment
 from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.subsets.records import PeerMembers, SubsetAddress
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
@@ -147,6 +148,7 @@ class MirrorNetworks:
         spread: Collection[SpreadNetwork, SpreadNetwork],
         *,
         missing_families: Collection[str, str],
+        subsets: Collection[tuple[str, str], PeerMembers],
     ) -> None:
         self._mesh = given.mesh
         self._views = given.inputs.views
@@ -154,6 +156,8 @@ class MirrorNetworks:
         self._hop = tables.hop
         self._port_override = given.inputs.port_override
         self._spread = engine.index("networks that spread, by cluster", spread, lambda _k, to: (to.cluster,))
+        reserved = engine.derive_many("addresses of peers' groups", subsets, _subset_addresses)
+        self._for_subsets = engine.index("such addresses by cluster", reserved, lambda key, _to: key[:1])
         self._own_gateways = given.info.gateways
         obstacles = engine.derive("obstacles to the hop", assignments, _hop_bypass)
         bypassing = engine.index(
@@ -299,6 +303,12 @@ class MirrorNetworks:
         gateways = [
             each for network, callers in networks for each in _by_port(peer, network, callers, hop_port)
         ]
+        for address in ctx.find(self._for_subsets, cluster):
+            own = address.gateway
+            gateway = MirrorGateway(
+                address.network(cluster), (own.value,), HBONE_PORT, own.service_account, ENVOYS
+            )
+            gateways.append((own.namespace, gateway))
         gateways += [
             (namespace, copy.gateway(gateway))
             for copy in ctx.find(self._spread, cluster)
@@ -338,6 +348,13 @@ def _by_port(
             first.namespace,
             MirrorGateway(network, tuple(sorted(values)), port, first.service_account, callers),
         )
+
+
+def _subset_addresses(
+    _ctx: Context, key: tuple[str, str], to: PeerMembers
+) -> dict[tuple[str, int], SubsetAddress]:
+    """Return the addresses of our gateway that lead to a peer's groups, by cluster and number."""
+    return {(key[1], address.number): replace(address, selector="") for address in to.addresses}
 
 
 def _needed_peers(assignment: LoadAssignment) -> Iterator[str]:

@@ -89,7 +89,7 @@ class PlaceholderPods:
         if self._spread and ports:
             called = self._add_spreading_pods(called, self._spread)
         endpoints = [
-            to for pod, weight in called.items() for to in _repeat_endpoint(pod, weight if ports else 1)
+            to for pod, weight in called.items() for to in repeat_endpoint(pod, weight if ports else 1)
         ]
         others = [pod for pod in pods.values() if pod not in called]
         self._add_slice("accounts", NO_PORT, others, for_ztunnels=self._for_ztunnels)
@@ -140,7 +140,7 @@ class PlaceholderPods:
         spiffe_id, locality = peer.identities[0], Locality((first.locality or Locality()).region)
         behind_gateway = self._labels(sidecar_network(peer.cluster), for_sidecars=True)
         on_our_network = self._labels(own_network, for_sidecars=True)
-        endpoints = _repeat_endpoint(
+        endpoints = repeat_endpoint(
             self._add_pod(spiffe_id, locality, behind_gateway, ambient=False), peer.envoy.sidecar_weight
         )
         if peer.facts.imported.origin.flat or INGRESS_MISSES_SIDECARS.affects_any(istiods):
@@ -244,6 +244,6 @@ def locality_via_waypoint(locality: Locality) -> Locality:
     return replace(locality, subzone="waypoint")
 
 
-def _repeat_endpoint(pod: MirrorEndpoint, weight: int) -> list[MirrorEndpoint]:
+def repeat_endpoint(pod: MirrorEndpoint, weight: int) -> list[MirrorEndpoint]:
     """Return *weight* endpoints for the same Pod, each with its own address, as Envoys count addresses."""
     return [pod, *(replace(pod, address=unused_address_for(f"{pod.pod} {n}")) for n in range(1, weight))]

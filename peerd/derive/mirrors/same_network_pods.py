@@ -11,10 +11,12 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY
 from peerd.derive.mirrors.addressable_pods import AddressablePod
 from peerd.derive.mirrors.ip_families import with_callable_addresses
+from peerd.derive.mirrors.labelled_pods import with_labelled_copy
 from peerd.derive.mirrors.named_pods import NamedPod, NamedPods, named_pod_key
 from peerd.derive.names.generated_names import mirrored_name, pod_name
 from peerd.derive.routing.assignment import MirroredAssignment, MirrorTarget
 from peerd.derive.routing.weights import split_weight
+from peerd.derive.subsets.records import PeerMembers
 from peerd.model import keys
 from peerd.model.address import Locality, Workload, ip_text
 from peerd.model.mirror import NO_PORT, Mirrored, MirrorEndpoint, MirrorKey, MirrorPod, MirrorSlice
@@ -53,16 +55,40 @@ class SameNetworkPods:
         given: GivenNames,
         mirrored_assignments: Collection[tuple[str, str], MirroredAssignment],
         addressable: Collection[tuple[str, str], AddressablePod],
+        subsets: Collection[tuple[str, str], PeerMembers],
     ) -> None:
         self._selecting = given.hostnames.selecting
         members = engine.derive_many("members on our network", mirrored_assignments, _service_pods)
         idle = engine.derive("members without calls", addressable, _unselected)
-        everyone = engine.union("members with and without calls", members, idle)
+        self._subsets = subsets
+        in_subsets = engine.derive_many(
+            "members of subsets", mirrored_assignments, self._in_subsets, joined=(subsets,)
+        )
+        self._subset_labels = engine.derive(
+            "labels of such members", in_subsets, lambda _c, _k, to: to.workload.labels
+        )
+        everyone = engine.union("members with and without calls", members, in_subsets, idle)
         wanted = engine.derive("members of headless Services", members, self._named_pod)
         self._named = NamedPods(engine, given, wanted)
-        hashed = engine.derive_many("mirrored Pods on our network", everyone, self._objects)
+        hashed = engine.derive_many(
+            "mirrored Pods on our network", everyone, self._objects, joined=(self._subset_labels,)
+        )
         self.objects = hashed, self._named.objects
         self.weighted = engine.derive_many("heavy Pods on our network", members, _weighted_workload)
+
+    def _in_subsets(
+        self, ctx: Context, key: tuple[str, str], mirrored: MirroredAssignment
+    ) -> dict[tuple[str, str], _ServicePod]:
+        """Return the Pods that subsets get, with the labels that these need. Their peer may stand by."""
+        subsets, target = ctx.same(self._subsets), mirrored.target
+        families, pods = (target.service.ip_families, mirrored.peer.facts.imported.ip_family), {}
+        for member in subsets.members if subsets else ():
+            if member.workload and member.weight:
+                pod = with_callable_addresses(replace(member.workload, labels=member.labels), *families)
+                pods[key[0], pod.uid] = _ServicePod(
+                    target, pod, 1, for_envoys=True, counts_once=True, for_ztunnels=False
+                )
+        return pods
 
     def _objects(self, ctx: Context, _key: tuple[str, str], member: _ServicePod) -> dict[MirrorKey, Mirrored]:
         """Return a mirrored copy of a peer's Pod for each unit of its weight, and their EndpointSlice.
@@ -86,6 +112,8 @@ class SameNetworkPods:
         objects[cluster, "endpointslices", target.namespace, name] = MirrorSlice(
             target.name, shared(ports) if member.for_envoys else NO_PORT, endpoints, member.for_ztunnels
         )
+        if member.for_envoys and (shown := ctx.same(self._subset_labels)):
+            objects |= _for_subsets(target, (cluster, "pods", target.namespace, name), pod, shown, ports)
         named = ctx.get(self._named.table, key) if (key := _real_name_key(member)) else None
         if named is not None and named.uid == workload.uid:
             endpoint = MirrorEndpoint(named.pod.addresses[0], target.namespace, named.key[3], by_uid=True)
@@ -133,6 +161,27 @@ class SameNetworkPods:
             # If one sidecar lacks this label, local sidecars call a headless Service in plain text.
             named[keys.TLS_MODE] = "istio"
         return shared(labels.freeze({label: value for label, value in named.items() if value}))
+
+
+def _for_subsets(
+    target: MirrorTarget,
+    key: MirrorKey,
+    pod: MirrorPod,
+    shown: labels.Labels,
+    ports: tuple[tuple[str, int], ...],
+) -> dict[MirrorKey, Mirrored]:
+    """Return the objects that give Envoys a Pod with the labels *shown*, in place of its usual EndpointSlice.
+
+    The Pod that ztunnels know keeps its name, so they never lose its address.
+    """
+    cluster, _, namespace, usual = key
+    name = mirrored_name(target.name, repr((usual, shown)))
+    copy, objects = with_labelled_copy((cluster, "pods", namespace, name), replace(pod, service=""), shown)
+    # istiod keeps the first of two equal addresses. The second tells overlap.py which Pod ztunnels have.
+    endpoints = tuple(MirrorEndpoint(pod.addresses[0], namespace, each) for each in (copy, usual))
+    return objects | {
+        (cluster, "endpointslices", namespace, usual): MirrorSlice(target.name, ports, endpoints)
+    }
 
 
 def _target_ports(workload: Workload) -> dict[int, int]:

@@ -24,6 +24,7 @@ from peerd.derive.mirrors.endpoint_groups import Spread, network_size
 from peerd.derive.mirrors.networks import SpreadNetwork, network_of_envoys, private_network, switched_network
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, LoadAssignment, NameFacts, PeerAssignment
+from peerd.derive.subsets.records import SubsetAssignment, spread_key
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
@@ -73,7 +74,8 @@ class _SpreadDemand(Record, frozen=True):
 class Spreading:
     """Derives how many endpoints Envoys get for each peer's gateway, within the limits.
 
-    `table` has a `Spread` by hostname and cluster. `networks` has the Istio networks that these may use.
+    `table` has a `Spread` by hostname and cluster, and by `spread_key` for each group of a subset.
+    `networks` has the Istio networks that these may use.
     """
 
     def __init__(
@@ -82,11 +84,14 @@ class Spreading:
         given: GivenNames,
         called_by_envoys: Collection[str, bool],
         assignments: Collection[str, LoadAssignment],
+        subsets: Collection[str, SubsetAssignment],
     ) -> None:
         self._given, self._called_by_envoys = given, called_by_envoys
-        demands = engine.derive_many(
+        of_peers = engine.derive_many(
             "demands for gateway endpoints", assignments, self._demands, joined=(called_by_envoys,)
         )
+        of_groups = engine.derive_many("demands of groups", subsets, self._demands_of_groups)
+        demands = engine.union("all demands for gateway endpoints", of_peers, of_groups)
         counts = engine.aggregate(
             "counts of demands", (demands,), lambda _key, to: [((to.at_failover, to.ports), 1)]
         )
@@ -123,6 +128,26 @@ class Spreading:
         if by_hop := [peer for peer in peers if peer.facts.uses_hop and not peer.hop.bypass_reason]:
             behind |= dict.fromkeys((peer.link for peer in by_hop), _behind(by_hop))
         return {(key, peer.cluster): _demand(name, settings, peer, behind[peer.link]) for peer in peers}
+
+    def _demands_of_groups(
+        self, ctx: Context, key: str, subsets: SubsetAssignment
+    ) -> dict[tuple[str, str], _SpreadDemand]:
+        """Return the demand of each group with an address, as if it were a Service."""
+        name, demands = subsets.whole.name, {}
+        settings = self._settings(ctx, name, key.partition("/")[2])
+        selects_zones = settings.selects_zones or any(subset.area.zone for subset in name.subsets)
+        settings = replace(settings, selects_zones=selects_zones, owner="")
+        for each in subsets.peers:
+            behind, cluster = _behind([each.peer]), each.peer.cluster
+            behind = behind._replace(generation=behind.generation + subsets.generation)
+            for member in each.members:
+                if member.address is not None:
+                    group = replace(name, serves_locally=name.serves_locally and member.has_local_equal)
+                    peer = replace(each.peer, weight=member.weight).with_envoy(entry=None)
+                    demand = _demand(group, settings, peer, behind._replace(pods=member.pods))
+                    networks = (member.address.network(cluster),)
+                    demands[spread_key(key, cluster, member.address)] = replace(demand, networks=networks)
+        return demands
 
     def _settings(self, ctx: Context, name: NameFacts, host: str) -> _SpreadSettings:
         """Collect the settings of istiod, the mesh and DestinationRules that affect spreading for *host*."""

@@ -25,6 +25,7 @@ from peerd.derive.mirrors.mirrors import MirrorContents, OwnMirror
 from peerd.derive.mirrors.services import MirrorTargets
 from peerd.derive.mirrors.sizes import MirrorSizes
 from peerd.derive.mirrors.spreading import Spreading
+from peerd.derive.mirrors.subset_endpoints import SubsetEndpoints
 from peerd.derive.names.segments import Segments
 from peerd.derive.objects.addon_limits import AddonLimits
 from peerd.derive.objects.ingress_limits import IngressLimits
@@ -39,6 +40,7 @@ from peerd.derive.routing.lost_shares import LostShares
 from peerd.derive.routing.standby_load import StandbyLoad
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import Weights
+from peerd.derive.subsets.assignments import SubsetAssignments
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
@@ -73,7 +75,7 @@ class Generation:
 
     def for_addon(
         self, same_network_pods: Collection[tuple[str, str], Workload]
-    ) -> tuple[Collection[str, LoadAssignment], MirrorContents, LocalGateway]:
+    ) -> tuple[Collection[str, LoadAssignment], MirrorContents, LocalGateway, SubsetAssignments]:
         engine, given, tables, routing = self._engine, self._given, self._tables, self._tables.routing
         detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, tables=tables)
         gateway = LocalGateway(engine, given, tables, detours.by_name)
@@ -93,7 +95,9 @@ class Generation:
         weighted = WeightedPods(engine, given, demands.table)
         sizes = MirrorSizes(engine, wanted.assignments(engine, weighted.table), called_by_envoys)
         assignments = sizes.assignments
-        spreading = Spreading(engine, given, called_by_envoys, assignments)
+        subsets = SubsetAssignments(engine, given, tables, assignments, same_network_pods)
+        spreading = Spreading(engine, given, called_by_envoys, assignments, subsets.table)
+        groups = SubsetEndpoints(engine, subsets.table, spreading.table, self._services.table)
         by_gateway = LocalMirror(engine, assignments, gateway.address)
         mirrors = MirrorContents(
             engine,
@@ -103,13 +107,15 @@ class Generation:
             spreading,
             same_network_pods=same_network_pods,
             missing_families=wanted.families.missing,
+            subsets=subsets.by_peer,
+            groups=groups.mirrored,
             own=(
                 OwnMirror(by_gateway.network, by_gateway.objects),
                 OwnMirror(weighted.network, [weighted.objects]),
             ),
         )
         peers = PeerGatewayEndpoints(
-            engine, given, assignments, mirrors.networks.switched_off, spreading.table
+            engine, given, assignments, mirrors.networks.switched_off, spreading.table, subsets=subsets.table
         )
         called = self._for_any_istiod(assignments)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
@@ -120,7 +126,14 @@ class Generation:
         local = OrdinaryNameEntries(engine, given, self._placement, needed)
         routed = RoutedEntries(engine, self._services.table, detours, assignments)
         entries = engine.union("all generated service entries", routed.table, local.table)
-        self.tables += [entries, routed.second, detours.table, mirrors.entries, weighted.entries]
+        self.tables += [
+            entries,
+            routed.second,
+            detours.table,
+            mirrors.entries,
+            groups.entries,
+            weighted.entries,
+        ]
         self._add_workload_entries(self._services.targets, endpoints)
         self._add_workload_entries(local.targets, mirrors.weighted_pods)
         limits = AddonLimits(engine, given, tables, assignments)
@@ -136,7 +149,7 @@ class Generation:
         ]
         if given.settings.global_names:
             self.diagnostics.append(engine.derive_many("lost ports", given.global_services.names, lost_ports))
-        return assignments, mirrors, gateway
+        return assignments, mirrors, gateway, subsets
 
     def for_split(self) -> None:
         called = self._for_any_istiod()

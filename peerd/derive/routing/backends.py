@@ -18,9 +18,18 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import BackendStatus, RouteStatus
 from peerd.model.printable import some
 from peerd.model.problems.addon import AddonProblem
+from peerd.model.record import Record
 from peerd.model.routing import Effect, Reason, Route
 
 _HERE = "this cluster"
+
+
+class SubsetStatus(Record, frozen=True):
+    """The state of a hostname's subsets by labels."""
+
+    failures: dict[str, str]  # by the name of each subset: why its requests fail, or ""
+    cut_off: str  # a sentence about a route of the owner that leads to such a subset
+    problems: dict[str, Diagnostic]
 
 
 class Backends:
@@ -35,7 +44,9 @@ class Backends:
         given: GivenNames,
         routing: Routing,
         assignments: Collection[str, LoadAssignment],
+        subsets: Collection[str, SubsetStatus],
     ) -> None:
+        self._subsets = subsets
         self._by_host, self._routing, self._assignments = given.hostnames.by_host, routing, assignments
         self._given, self._mesh, self._routed = given, given.mesh, given.global_services.routed.table
         joined = (self._routed,)
@@ -44,7 +55,11 @@ class Backends:
         self.diagnostics = engine.derive_many("backends without peers", routed, self._check, joined=joined)
 
     def _if_routed(self, ctx: Context, _key: str, assignment: LoadAssignment) -> LoadAssignment | None:
-        return assignment if assignment.name.traffic_rules or ctx.same(self._routed) else None
+        return (
+            assignment
+            if assignment.name.traffic_rules or assignment.name.subsets or ctx.same(self._routed)
+            else None
+        )
 
     def _status(self, ctx: Context, key: str, assignment: LoadAssignment) -> RouteStatus:
         """Return who answers for each backend of a hostname's routes, and which of them is unusable."""
@@ -54,6 +69,8 @@ class Backends:
         if name.override_routes:  # while our waypoint is down, those of peers run their own routes
             return RouteStatus(diverted_by, is_skipped=True)
         is_idle = bool(diverted_by) and all(self._unusable_peers(ctx, to) == {} for to in backends)
+        if (subsets := ctx.get(self._subsets, key)) and subsets.cut_off:
+            return RouteStatus(diverted_by, is_idle, subsets.cut_off)
         for route, to in _routes_and_backends(key, assignment, routed):
             is_used = to in backends or (to.weight and to.subset and self._is_from_owner(ctx, route, name))
             if is_used and (cause := self._why_failing(ctx, name, to, is_other=to.host != host)):
@@ -64,6 +81,8 @@ class Backends:
 
     def _why_failing(self, ctx: Context, name: NameFacts, backend: Backend, *, is_other: bool) -> str:
         """Return why requests to a backend fail, or "". The status already tells of the name's own Pods."""
+        if (cause := self._failure_of_subset(ctx, backend)) is not None:
+            return cause
         lost = self._unusable_peers(ctx, backend)
         if lost or (lost is not None and (backend.subset or is_other)):
             is_shared = backend.subset or self._assignment_of(ctx, backend.host)
@@ -85,6 +104,12 @@ class Backends:
             and to.service.waypoint == own.waypoint
         ]
         return f"its policies in {some_of(refusing)} refuse our waypoint" if refusing else ""
+
+    def _failure_of_subset(self, ctx: Context, backend: Backend) -> str | None:
+        """Return why the requests to a subset by labels fail, or "". Return None for any other backend."""
+        namespace = backend.host.partition(".")[2].partition(".")[0]
+        status = ctx.get(self._subsets, f"{namespace}/{backend.host}") if backend.subset else None
+        return status.failures.get(backend.subset) if status else None
 
     def _is_missing(self, ctx: Context, host: str) -> bool:
         """Return whether *host* has the form of a Service's name, but nothing in this cluster defines it."""
@@ -127,8 +152,7 @@ class Backends:
     def _resolve(self, ctx: Context, backend: Backend) -> tuple[LoadAssignment | None, Area | None]:
         """Return the assignment of a route's backend, and the cluster or locality that its subset selects.
 
-        The first is None if no peer serves the backend. The second is None for a subset by labels of Pods,
-        which peers do not send.
+        The first is None if no peer serves the backend. The second is None for a subset by labels of Pods.
         """
         assignment = self._assignment_of(ctx, backend.host)
         rules = () if assignment is None else reversed(assignment.name.traffic_rules)  # its own rules win
@@ -140,6 +164,8 @@ class Backends:
 
         These have matching Pods that Envoys do not get. Each comes with the route that says why.
         """
+        if (cause := self._failure_of_subset(ctx, backend)) is not None:
+            return {} if cause else None
         assignment, area = self._resolve(ctx, backend)
         if assignment is None or area is None:
             return {} if self._routing.is_idle(ctx, backend.host) else None
@@ -181,6 +207,8 @@ class Backends:
         self, ctx: Context, backend: Backend, about: tuple[str, str, str, str]
     ) -> Iterator[Diagnostic]:
         """Yield the problems of one backend: it has no endpoint, stays local, or its subset misses peers."""
+        if self._failure_of_subset(ctx, backend) is not None:
+            return  # derive/subsets reports these
         (assignment, area), lost = self._resolve(ctx, backend), self._unusable_peers(ctx, backend)
         is_service = any(info.source == SERVICE for info in ctx.find(self._by_host, backend.host))
         if assignment is not None and area is not None:

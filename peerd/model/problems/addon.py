@@ -168,7 +168,8 @@ class AddonProblem(Area):
     )
     RouteStaysHere = Warn[str, str](
         "{route} leads to {backend}, which gets no endpoints of other clusters",
-        "route to Services with the label istio.io/global=true, one for each version",
+        "give that Service the label istio.io/global=true, and define the subset in a DestinationRule of its"
+        " own namespace",
     )
     SubsetGetsNoCalls = Error[str, str, str](
         "{route} leads to {backend}, which has no endpoint: {causes}",
@@ -208,5 +209,5 @@ class AddonProblem(Area):
     )
     RouteHasNoEndpoint = Error[str, str](
         "{route} leads to {backend}, which has no ready Pod here and gets none of other clusters",
-        RouteStaysHere.fix,
+        BackendStaysHere.fix,
     )

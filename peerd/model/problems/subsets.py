@@ -1,6 +1,6 @@
 """Problems of subsets by Pod labels."""
 
-from peerd.model.problems.base import Area, Warn
+from peerd.model.problems.base import Area, Error, Warn
 
 
 class SubsetProblem(Area):
@@ -8,6 +8,21 @@ class SubsetProblem(Area):
 
     guide = "reference/routing.md"
 
+    SubsetHasNoEndpoint = Error[str, str, str](
+        "{route} leads to {backend}, whose requests fail: {cause}",
+        "start Pods with the subset's labels, change the route, or remove what keeps a peer out",
+    )
+    SubsetLacksPeer = Warn[str, str, str, str](
+        "{backend} gets no Pods of {clusters}: {cause}",
+        "{remedy}",
+        means="a subset leaves out a peer, because requests there could fail or reach a wrong Pod",
+        remedy="the message names the cause and what to change",
+    )
+    SubsetOnlyHere = Warn[str, str](
+        "{backend} cannot fail over, because no other cluster has a ready Pod with {labels}",
+        "run that version in another cluster too. Argo Rollouts gives Pods the same hash only if their"
+        " templates are equal",
+    )
     TooManyPodGroups = Warn[int, int](
         "the subsets of other clusters lack some of these Pods, because peers get at most {keys} label keys"
         " and {groups} combinations of their values",

@@ -8,6 +8,7 @@ from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.kube import kinds
 from peerd.model.problems.addon import AddonProblem
+from peerd.model.problems.subsets import SubsetProblem
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.routing import Reason
 from peerd.operate.control_plane import running_replicas
@@ -21,6 +22,7 @@ _DIFFERENCES = {
     for each in (
         AddonProblem.ClustersShareNetwork,
         AddonProblem.RouteStaysHere,
+        SubsetProblem.SubsetLacksPeer,
         AddonProblem.SubsetMissesSidecars,
         AddonProblem.WaypointsInSeries,
         WaypointProblem.AuthorizerAskedAgain,

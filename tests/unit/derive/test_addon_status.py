@@ -209,13 +209,13 @@ def test_the_status_lists_the_same_names_with_and_without_peers(labels, hosts):
 @pytest.mark.parametrize(
     ("label", "ready", "codes"),
     [
-        ("rollouts-pod-template-hash", 1, ["RouteStaysHere"]),
-        ("rollouts-pod-template-hash", 0, ["RouteHasNoEndpoint"]),
+        ("app", 1, ["SubsetLacksPeer"]),
+        ("rollouts-pod-template-hash", 0, ["SubsetHasNoEndpoint", "SubsetLacksPeer"]),
         ("topology.istio.io/cluster", 0, []),
     ],
 )
 def test_an_ingress_route_to_a_subset_that_no_peer_fills_is_reported(label, ready, codes):
-    subsets = [{"name": "stable", "labels": {label: "west"}}]
+    subsets = [{"name": "stable", "labels": {label: "reviews" if label == "app" else "west"}}]
     http = [{"route": [{"destination": {"host": "reviews", "subset": "stable"}}]}]
     objects = put_all(
         attached.attached("DestinationRule", host="reviews", subsets=subsets),
@@ -268,7 +268,7 @@ def test_a_strangers_route_without_endpoints_is_reported_in_its_own_namespace():
 def test_a_stranger_cannot_redefine_the_subset_of_the_owners_route():
     rule, _ = to_subset({CLUSTER: "nowhere"}, "stranger")
     mesh = mesh_of(ours(), *pods("east"), *to_subset({"app": "reviews"}), rule, global_names=False)
-    assert (status(mesh).reason, mesh.east.codes(SERVICE)) == ("AsUsual", ["RouteStaysHere"])
+    assert (status(mesh).reason, mesh.east.codes(SERVICE)) == ("AsUsual", ["SubsetLacksPeer"])
 
 
 @pytest.mark.provokes("SubsetBeforeWeights")

@@ -6,6 +6,7 @@ from fractions import Fraction
 from typing import Any, NamedTuple
 
 from peerd.model.address import Locality, Mode, Workload, WorkloadStatus, ip_text
+from peerd.model.generated import SECOND_PREFIX
 from peerd.model.kube.core import Pod, Service
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
 from tests.support.oracles.istiod_model.objects import Held
@@ -27,7 +28,7 @@ class _Endpoint(NamedTuple):
 
     def has(self, labels):
         own = dict(zip(_PLACE, self.locality.split("/"), strict=False))
-        return labels.items() <= (own | {_CLUSTER: self.cluster}).items()
+        return labels.items() <= (self.labels | own | {_CLUSTER: self.cluster}).items()
 
 
 def remote_endpoints(objects, remotes, host, port=80, *, sidecar=False):
@@ -42,7 +43,7 @@ class Envoys:
         self._entries = {
             host: entry for entry in reversed(held.all(ServiceEntry)) for host in entry.spec.hosts
         }
-        self._pods = {(pod.key.namespace, pod.key.name) for pod in held.all(Pod)}
+        self._pods = {(pod.key.namespace, pod.key.name): pod.metadata.labels for pod in held.all(Pod)}
         self._endpoints = defaultdict(list)
         for host, port, endpoint in (*_of_entries(held, remotes), *_of_clusters(held, remotes)):
             self._endpoints[host, port].append(endpoint)
@@ -82,7 +83,14 @@ class Envoys:
 
     def _ours(self, records, service, host, port):
         return [
-            _Endpoint(f"{ip_text(pod.addresses[0])}:{to.target_port}", "", _text(pod.locality), {}, 1, [])
+            _Endpoint(
+                f"{ip_text(pod.addresses[0])}:{to.target_port}",
+                "",
+                _text(pod.locality),
+                self._pods[pod.namespace, pod.name],
+                1,
+                [],
+            )
             for pod in records.values()
             if isinstance(pod, Workload) and (pod.namespace, pod.name) in self._pods
             if pod.status is WorkloadStatus.HEALTHY or service.publishes_unready
@@ -113,12 +121,15 @@ def _text(locality):
 def _of_entries(held, remotes):
     entries = held.all(WorkloadEntry)
     for owner in held.all(ServiceEntry):
-        for entry in entries if owner.spec.workload_selector else ():
-            labels, spec = entry.metadata.labels, entry.spec
-            is_selected = owner.spec.workload_selector.labels.items() <= labels.items()
-            for port in (
-                owner.spec.ports if is_selected and entry.key.namespace == owner.key.namespace else ()
-            ):
+        selected = [
+            (entry.metadata.labels, entry.spec)
+            for entry in (entries if owner.spec.workload_selector else ())
+            if owner.spec.workload_selector.labels.items() <= entry.metadata.labels.items()
+            if entry.key.namespace == owner.key.namespace
+        ]
+        inline = owner.spec.endpoints if owner.key.name.startswith(SECOND_PREFIX) else ()
+        for labels, spec in (*selected, *((spec.labels, spec) for spec in inline)):
+            for port in owner.spec.ports:
                 address = f"{spec.address}:{spec.ports.get(port.name, port.target_port or port.number)}"
                 endpoint = _Endpoint(address, spec.network, spec.locality, labels, spec.weight or 1, remotes)
                 yield from ((host, port.number, endpoint) for host in owner.spec.hosts)

@@ -86,7 +86,7 @@ class RemoteCluster:
                 and service["spec"]["selector"].items() <= meta["labels"].items()
             )
             is_member = is_selected or endpoint["targetRef"].get("uid") == meta["uid"]
-            if not is_member and not spec["nodeName"]:
+            if "podIPs" not in pod["status"] or not (is_member or spec["nodeName"]):
                 continue
             named = {
                 port["name"]: port["containerPort"] for box in spec["containers"] for port in box["ports"]

@@ -1,0 +1,214 @@
+"""Divides each peer's weight among the groups of its Pods, and finds a peer for a subset without endpoints.
+
+istiod puts an endpoint with labels into the whole Service too. So the groups take their weight from the
+peer's ordinary endpoint, and the peer keeps its share of the requests that name no subset.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+from xxhash import xxh32_hexdigest
+
+from peerd.derive import labels
+from peerd.derive.attachments.label_subsets import LabelSubset, label_keys
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.imports.imported_services import import_key
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
+from peerd.derive.routing.ranks import BLOCKED, rank_of
+from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.routing.weights import split_weight
+from peerd.derive.subsets.addresses import SubsetAddresses
+from peerd.derive.subsets.obstacles import SubsetObstacles
+from peerd.derive.subsets.records import Member, Obstacle, PeerMembers, SubsetAssignment
+from peerd.model.address import Port, Workload, WorkloadStatus
+from peerd.model.pod_groups import PodGroup, labels_in, selector_of, wider_selectors
+from peerd.model.routing import Reason
+
+# Only its health, a drain or steering keeps calls from a peer with one of these reasons.
+_MAY_BE_CALLED = {
+    Reason.SERVING, Reason.DRAINED, Reason.RECOVERING, Reason.STALE, Reason.STANDBY, Reason.NO_WEIGHT,
+    Reason.FEW_READY,
+}  # fmt: skip
+_Key = tuple[str, str]
+
+
+class SubsetAssignments:
+    """Keeps a SubsetAssignment in `table` for each hostname with subsets by labels.
+
+    `by_peer` has its parts by hostname and cluster. *same_network_pods* are the peers' Pods on our network.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        tables: RoutingTables,
+        assignments: Collection[str, LoadAssignment],
+        same_network_pods: Collection[_Key, Workload],
+    ) -> None:
+        self._given, self._tables = given, tables
+        self.addresses = SubsetAddresses(engine, given, tables.hop.links)
+        names = engine.filter(
+            "names with subsets", (assignments,), lambda to: bool(to.name.subsets and to.peers)
+        )
+        self._services = engine.distinct("services with subsets", (names,), lambda to: [to.name.service])
+        labelled = engine.filter("peers' Pods with labels", (same_network_pods,), lambda to: bool(to.labels))
+        pods = engine.derive_many(
+            "peers' Pods for subsets", labelled, self._by_service, joined=(given.inputs.imported_workloads,)
+        )
+        self._pods = engine.index("such Pods by import", pods, lambda key, _pod: [key[:2]])
+        self.table = engine.derive("assignments of subsets", names, self._assign)
+        self.by_peer = engine.derive_many(
+            "peers in subsets",
+            self.table,
+            lambda _c, key, to: {(key, one.peer.cluster): one for one in to.peers},
+        )
+
+    def _by_service(self, ctx: Context, key: _Key, pod: Workload) -> dict[tuple[str, str, str], Workload]:
+        """Return a ready Pod on our network once for each Service with subsets, even if it stands by."""
+        sent, found = ctx.same(self._given.inputs.imported_workloads), {}
+        for entry in sent.services if sent and pod.addresses and pod.status is WorkloadStatus.HEALTHY else ():
+            link, service = import_key(key[0], entry.service)
+            if service.startswith(f"{pod.namespace}/") and ctx.get(self._services, service):
+                ports = tuple(Port(to.service_port, to.target_port or to.service_port) for to in entry.ports)
+                found[link, service, pod.uid] = replace(pod, services=(replace(entry, ports=ports),))
+        return found
+
+    def _assign(self, ctx: Context, key: str, whole: LoadAssignment) -> SubsetAssignment:
+        """Return the members of each peer, with their weights in Envoys."""
+        name, network = whole.name, self._given.mesh.of(ctx).network
+        judge = SubsetObstacles(ctx, self._given, self._tables, key, name)
+        kinds = ctx.get(self._tables.exports.groups.kinds, name.service)
+        local = frozenset(
+            subset
+            for subset in name.subsets
+            if name.serves_locally or name.local_endpoints
+            if kinds is None  # we do not share our own Service, so its Pods are not grouped
+            or any(
+                subset.selects(dict(pod)) and subset.area.has(place, name.cluster, network)
+                for pod, place in kinds
+            )
+        )
+        peers = [
+            (self._on_our_network if peer.is_direct else self._behind_gateway)(ctx, name, peer, judge)
+            for peer in whole.peers
+        ]
+        routed = set() if name.override_routes or name.preference.stays_on_node else judge.routed_subsets()
+        for subset in name.subsets:
+            has_endpoint = subset in local or any(to.weight for peer in peers for to in peer.of(subset))
+            if subset.name in routed and not has_endpoint:
+                chosen = self._last_resort(ctx, key, subset, peers)
+                peers = [_with_subset(to, subset) if to.peer.link in chosen else to for to in peers]
+        if not (name.is_ordinary or name.serves_locally or any(peer.is_direct for peer in whole.peers)):
+            # Two writes are not atomic. So all peers count twice, and no WorkloadEntry has to go.
+            peers = [replace(to, rest=to.rest + _envoy_weight(name, to.peer)) for to in peers]
+        replicas = " ".join(to.value for to in ctx.find(self.addresses.replicas, ONLY))
+        return SubsetAssignment(whole, tuple(peers), local, xxh32_hexdigest(replicas.encode()))
+
+    def _on_our_network(
+        self, ctx: Context, name: NameFacts, peer: PeerAssignment, judge: SubsetObstacles
+    ) -> PeerMembers:
+        """Return each Pod of a peer as a member, with the weight that it has in the whole Service."""
+        keys, obstacle = label_keys(name.subsets), _worst(*judge.of_peer(peer))
+        is_listed = not obstacle and (name.is_ordinary or name.is_mixed or not name.serves_locally)
+        called = split_weight(peer.weight, peer.pods, exact=True) if is_listed else ()
+        weights = {pod.uid: weight for pod, weight in called}
+        members = (
+            Member(
+                labels=tuple(pair for pair in pod.labels if pair[0] in keys),
+                pods=1,
+                weight=weights.get(pod.uid, 0),
+                workload=pod,
+                missing_ports=frozenset(peer.envoy_ports - {to.service_port for to in pod.services[0].ports}),
+                obstacle=obstacle,
+            )
+            for pod in ctx.find(self._pods, (peer.link, name.service))
+        )
+        return PeerMembers(peer, tuple(members), peer.envoy.weight)
+
+    def _behind_gateway(
+        self, ctx: Context, name: NameFacts, peer: PeerAssignment, judge: SubsetObstacles
+    ) -> PeerMembers:
+        """Return a member for each group of a peer's Pods that our subsets can tell apart."""
+        announced, of_peer = peer.facts.imported.service.groups, _worst(*judge.of_peer(peer))
+        keys = set(announced.keys).intersection(label_keys(name.subsets))
+        reserved = ctx.find(self.addresses.reserved, (name.service, peer.link))
+        addresses = {address.selector: address for address in reversed(reserved)}
+        groups, wanted = defaultdict[str, list[PodGroup]](list), set()
+        for group in announced.groups:
+            own = dict(group.labels)
+            if not keys.isdisjoint(own):
+                # After an edit of the keys, an older address serves the group until it has its own.
+                exact = selector_of(own, keys)
+                fitting = exact, *wider_selectors(selector_of(own, announced.keys))
+                selector = next(filter(addresses.__contains__, fitting), exact)
+                groups[selector].append(group)
+                wanted |= {exact, selector}
+        whole = _envoy_weight(name, peer)
+        total = max(1, peer.ready_pods, sum(group.healthy for group in announced.groups))
+        kinds, members = ctx.get(self._tables.exports.groups.kinds, name.service) or (), []
+        for selector, equal in groups.items():
+            address, pods = addresses.get(selector), sum(group.healthy for group in equal)
+            dropped = judge.of_network_policies(peer, address) if address else None
+            obstacle = _worst(of_peer, dropped, self.addresses.obstacle(ctx, address))
+            shown = labels.freeze(labels_in(selector))
+            member = Member(
+                labels=shown,
+                pods=pods,
+                weight=0 if obstacle else int(whole * pods / total + 0.5),
+                address=address,
+                missing_ports=frozenset.intersection(*(frozenset(group.missing_ports) for group in equal)),
+                obstacle=obstacle,
+                has_local_equal=any(labels.contains(dict(pod), shown) for pod, _ in kinds),
+                keeps_locality=(peer.envoy.entry or peer.envoy).keeps_locality
+                or any(to.area.region or to.area.zone for to in name.subsets),
+            )
+            members.append(member)
+        rest = max(0, whole - sum(member.weight for member in members))
+        needed = tuple(sorted(wanted)) if _is_possible(of_peer) else ()
+        return PeerMembers(peer, tuple(members), rest, reserved, needed, judge.only_for(peer))
+
+    def _last_resort(
+        self, ctx: Context, key: str, subset: LabelSubset, peers: Sequence[PeerMembers]
+    ) -> set[str]:
+        """Return the links that serve a subset which none of the Service's usual clusters has.
+
+        As for a whole Service, health and drains come first, then the order of `failover`, then distance.
+        """
+        policy = ctx.get(self._tables.steering.table, key)
+        order, ranks = policy.steering.failover if policy else (), {}
+        for each in peers:
+            peer, rank = each.peer, rank_of(each.peer.facts.imported)
+            works = rank is not None and rank < BLOCKED and peer.route.reason in _MAY_BE_CALLED
+            if works and any(_is_possible(member.obstacle) for member in each.of(subset)):
+                place = order.index(peer.cluster) if peer.cluster in order else len(order)
+                ranks[peer.link] = rank, not peer.route.is_called, place, peer.has_lower_priority
+        best = min(ranks.values(), default=None)
+        return {link for link, rank in ranks.items() if rank == best}
+
+
+def _envoy_weight(name: NameFacts, peer: PeerAssignment) -> int:
+    """Return the weight that Envoys would give a peer's gateway without subsets, and without the hop."""
+    if name.is_ordinary:
+        return peer.envoy.weight
+    if peer.envoy.entry is None or not peer.envoy.entry.is_selected:
+        return 0
+    return peer.envoy.weight if peer.hop.balances else peer.envoy.entry.weight
+
+
+def _with_subset(peer: PeerMembers, subset: LabelSubset) -> PeerMembers:
+    """Give the members of *subset* the smallest weight, because requests without a subset get them too."""
+    chosen = {member for member in peer.of(subset) if _is_possible(member.obstacle)}
+    return replace(peer, members=tuple(replace(to, weight=1) if to in chosen else to for to in peer.members))
+
+
+def _worst(*obstacles: Obstacle | None) -> Obstacle | None:
+    """Return the first obstacle that allows no last resort, or else the first of all."""
+    return min(filter(None, obstacles), key=lambda each: each.allows_last_resort, default=None)
+
+
+def _is_possible(obstacle: Obstacle | None) -> bool:
+    return obstacle is None or obstacle.allows_last_resort

@@ -1,0 +1,86 @@
+"""What the subsets of one hostname get from each peer."""
+
+from peerd.derive.attachments.label_subsets import LabelSubset
+from peerd.derive.labels import Labels
+from peerd.derive.names.generated_names import mirrored_name
+from peerd.derive.routing.assignment import LoadAssignment, PeerAssignment
+from peerd.derive.routing.traffic_distribution import localities_of
+from peerd.model.address import Locality, Workload
+from peerd.model.federation import NetworkGateway
+from peerd.model.private_networks import PrivateNetwork
+from peerd.model.record import Record
+from peerd.model.subset_addresses import FIRST_SUBSET_PORT
+
+
+class SubsetAddress(Record, frozen=True):
+    """A cluster IP of our gateway, and the selector of the group that it stands for in one Service."""
+
+    number: int
+    gateway: NetworkGateway
+    selector: str = ""
+
+    @property
+    def port(self) -> int:
+        """The port of the gateway's Pods to which the address leads."""
+        return FIRST_SUBSET_PORT + self.number
+
+    def network(self, cluster: str) -> str:
+        """Return the Istio network in a peer's mirror whose gateway is this address."""
+        return mirrored_name(f"{PrivateNetwork.SUBSET}{cluster[:24]}-{self.number}", cluster)
+
+
+class Obstacle(Record, frozen=True):
+    """Why subsets cannot use a peer's Pods, as a clause for the status, and what the user can do."""
+
+    cause: str
+    remedy: str
+    allows_last_resort: bool = False  # a subset that has no other endpoint still gets them
+
+
+class Member(Record, frozen=True):
+    """Pods of a peer that Envoys get with labels: a group behind its gateway, or one Pod on our network."""
+
+    labels: Labels
+    pods: int
+    weight: int = 0
+    address: SubsetAddress | None = None
+    workload: Workload | None = None
+    missing_ports: frozenset[int] = frozenset()
+    obstacle: Obstacle | None = None
+    has_local_equal: bool = False  # a ready local Pod has these labels too
+    keeps_locality: bool = True  # as in EnvoyAssignment
+
+
+class PeerMembers(Record, frozen=True):
+    """One peer's Pods for the subsets of one hostname."""
+
+    peer: PeerAssignment
+    members: tuple[Member, ...]
+    rest: int  # the weight that Envoys give its ordinary endpoint, which is in none of these subsets
+    addresses: tuple[SubsetAddress, ...] = ()  # all that are reserved for it, also those that rest
+    wanted: tuple[str, ...] = ()  # the selectors that need an address
+    only_for: tuple[str, ...] = ()  # as in SubsetRoute
+
+    def of(self, subset: LabelSubset) -> list[Member]:
+        """Return the members that belong to *subset*, whether Envoys get them or not."""
+        return [to for to in self.members if subset.selects(dict(to.labels)) and self.is_in_area(subset, to)]
+
+    def is_in_area(self, subset: LabelSubset, member: Member | None = None) -> bool:
+        """Return whether the peer, or this *member*, runs where *subset* wants its Pods."""
+        imported, pod = self.peer.facts.imported, member and member.workload
+        places = [pod.locality or Locality()] if pod else localities_of(imported)
+        return any(subset.area.has(place, self.peer.cluster, imported.origin.network) for place in places)
+
+
+class SubsetAssignment(Record, frozen=True):
+    """Where the requests for the subsets of one hostname go."""
+
+    whole: LoadAssignment
+    peers: tuple[PeerMembers, ...]
+    local: frozenset[LabelSubset]  # those that have a ready local endpoint
+    generation: str  # changes with our gateway's Pods, whose connections Envoys must then replace
+
+
+def spread_key(key: str, cluster: str, address: SubsetAddress) -> tuple[str, str]:
+    """Return the key of a group's `Spread`. *key* is the hostname's resource name."""
+    return f"{key} {address.number}", cluster

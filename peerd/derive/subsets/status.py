@@ -1,0 +1,111 @@
+"""Says which routed subsets have no endpoint, lack a peer, or could not fail over."""
+
+from collections.abc import Iterator
+
+from peerd.derive.attachments.label_subsets import LabelSubset
+from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.routes import Backend, TrafficObject
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.problems import keyed, some_of
+from peerd.derive.routing.backends import SubsetStatus
+from peerd.derive.subsets.obstacles import routes_to_subsets
+from peerd.derive.subsets.records import Obstacle, PeerMembers, SubsetAssignment
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.pod_groups import may_share
+from peerd.model.problems.subsets import SubsetProblem
+from peerd.model.routing import Effect, Reason
+
+
+class SubsetStatuses:
+    """Keeps a SubsetStatus in `table` for each hostname with subsets by labels."""
+
+    def __init__(
+        self, engine: Engine, given: GivenWorkloads, subsets: Collection[str, SubsetAssignment]
+    ) -> None:
+        self._given = given
+        self.table = engine.derive("status of subsets", subsets, self._status)
+        self.diagnostics = engine.derive_many(
+            "problems of subsets", self.table, lambda _c, _k, to: to.problems
+        )
+
+    def _status(self, ctx: Context, key: str, assignment: SubsetAssignment) -> SubsetStatus:
+        name, root = assignment.whole.name, self._given.mesh.of(ctx).config.root_namespace
+        subsets = {subset.name: subset for subset in reversed(name.subsets)}  # the most exact rule wins
+        failures = {subset.name: _why_failing(assignment, subset) for subset in subsets.values()}
+        has_service = ctx.get(self._given.inputs.services, name.service) is not None
+        cut_off, problems = "", {}
+        for route, backend in routes_to_subsets(ctx, self._given, key.partition("/")[2], name):
+            is_owners, cause = name.is_from_owner(route, root), failures[backend.subset]
+            namespace = route.key.partition("/")[0]
+            where = f"Service/{name.service}" if is_owners and has_service else f"Namespace/{namespace}"
+            found = list(_warnings(assignment, subsets[backend.subset], where, route, backend))
+            if cause and backend.weight:
+                found.append(
+                    SubsetProblem.SubsetHasNoEndpoint(where, ATTACHED_FIELD, str(route), str(backend), cause)
+                )
+                cut_off = cut_off or (f"{route} leads to {backend}, but {cause}" if is_owners else "")
+            problems |= keyed(found, str(backend))
+        return SubsetStatus(failures, cut_off, problems)
+
+
+def _why_failing(assignment: SubsetAssignment, subset: LabelSubset) -> str:
+    """Return why a subset has no endpoint that works, or ""."""
+    if subset in assignment.local:
+        return ""
+    causes = []
+    for each in assignment.peers:
+        peer, members = each.peer, each.of(subset)
+        route = assignment.whole.route(peer.link)
+        is_ignored = peer.facts.sync_gap is Reason.NOT_TAKEN or route.reason is Reason.NO_SCOPE_RULE
+        if peer.route.effect is not Effect.FAILING and not is_ignored and any(to.weight for to in members):
+            return ""
+        if obstacle := _obstacle(each, subset):
+            causes.append(f"{peer.cluster} is left out, because {obstacle.cause}")
+        elif members:
+            reason = Reason.LEFT_OUT if route.reason is Reason.SERVING else route.reason
+            causes.append(f"{peer.cluster} {reason.text}")
+    return some_of(causes) or f"no cluster has a ready Pod with {_labels_text(subset)}"
+
+
+def _warnings(
+    assignment: SubsetAssignment, subset: LabelSubset, where: str, route: TrafficObject, backend: Backend
+) -> Iterator[Diagnostic]:
+    """Yield a warning if a subset lacks a peer that may have its Pods, or if no peer has any."""
+    peers = [to for to in assignment.peers if to.is_in_area(subset)]
+    obstacles = {to.peer.cluster: obstacle for to in peers if (obstacle := _obstacle(to, subset))}
+    if first := next(iter(obstacles.values()), None):
+        clusters = some_of(cluster for cluster, obstacle in obstacles.items() if obstacle == first)
+        yield SubsetProblem.SubsetLacksPeer(
+            where, ATTACHED_FIELD, str(backend), clusters, first.cause, first.remedy
+        )
+        return
+    # A canary runs in one cluster first, so only the main backend of a rule needs a peer.
+    is_main = any(
+        backend == max(rule.backends, key=lambda to: to.weight, default=None) for rule in route.rules
+    )
+    if is_main and peers and subset in assignment.local and not any(to.of(subset) for to in peers):
+        yield SubsetProblem.SubsetOnlyHere(where, ATTACHED_FIELD, str(backend), _labels_text(subset))
+
+
+def _obstacle(peer: PeerMembers, subset: LabelSubset) -> Obstacle | None:
+    """Return why Envoys lack Pods of a peer that belong to a subset, or that may belong to it."""
+    service = peer.peer.facts.imported.service
+    if members := peer.of(subset):
+        return next((to.obstacle for to in members if to.obstacle and not to.weight), None)
+    if not peer.is_in_area(subset):
+        return None
+    if reserved := [key for key, value in subset.labels if not may_share(key, value)]:
+        return Obstacle(f"no peer may set the label {reserved[0]}", "select by a label of your own")
+    if missing := [key for key, _ in subset.labels if key not in service.groups.keys]:
+        return Obstacle(
+            f"it does not announce its Pods' label {some_of(missing)}",
+            "apply the DestinationRule there too. Its peerd must be newer than 0.8, and run in mode addon",
+        )
+    if service.sidecars and not peer.peer.is_direct:
+        return Obstacle("its gateway cannot choose among Pods with a sidecar", "move them to ambient mode")
+    return None
+
+
+def _labels_text(subset: LabelSubset) -> str:
+    return ",".join(f"{key}={value}" for key, value in subset.labels)
