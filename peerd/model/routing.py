@@ -90,6 +90,7 @@ class Reason(StrEnum):
     NO_GATEWAY = "no-gateway"
     WAYPOINT_DOWN = "waypoint-down"
     PAST_WAYPOINT = "past-waypoint"
+    PARTLY_ROUTED = "partly-routed"
     NO_WAYPOINT = "no-waypoint"
     UNTRUSTED = "untrusted"
     RENEWING = "renewing"
@@ -133,6 +134,7 @@ _TEXTS = {
     Reason.NO_GATEWAY: "has no known east-west gateway",
     Reason.WAYPOINT_DOWN: "has a waypoint without a ready Pod",
     Reason.PAST_WAYPOINT: "has a waypoint without a ready Pod, so only our waypoint reaches its Pods",
+    Reason.PARTLY_ROUTED: "has no ready Pod, and routes only some requests to other Pods",
     Reason.NO_WAYPOINT: "has no waypoint that could replace ours",
     Reason.UNTRUSTED: "has a trust domain or root that is not listed on both sides",
     Reason.RENEWING: "has a new trust domain or root, which not all proxies have yet",
@@ -167,6 +169,7 @@ FAULT_FIXES = {
     Reason.STALE: "`peerd check --only control` says which step of a connection fails",
     **dict.fromkeys((Reason.NOT_TAKEN, Reason.PARTLY_TAKEN), "`peerd check --only mirrors,env` says why"),
     Reason.NO_SCOPE_RULE: SCOPE_RULE_FIX,
+    Reason.PARTLY_ROUTED: "start Pods for the Service in {cluster}, and for each backend of its routes",
     Reason.RECOVERING: "wait a minute",
     **dict.fromkeys((Reason.WAYPOINT_DOWN, Reason.PAST_WAYPOINT), "repair the waypoint of the Service"),
     **dict.fromkeys(sorted(REFUSALS), "`peerd check --only trust` says what the link to {cluster} needs"),
@@ -181,6 +184,7 @@ _BROKEN = REFUSALS | {
     Reason.NOT_TAKEN,
     Reason.NO_SCOPE_RULE,
     Reason.WAYPOINT_DOWN,
+    Reason.PARTLY_ROUTED,
 }
 _IDLE = (Reason.NO_ENDPOINTS, Reason.FARTHER)
 _AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE, Reason.PARTLY_TAKEN, Reason.PAST_WAYPOINT}

@@ -210,7 +210,9 @@ def _federated(
     shown = [name for name in names if _routed_reason(name) != CLOSED] or names
     hosts = ", ".join(_hosts(shown))
     most = max(shown, key=lambda name: (name.others, name.own, name.effect is not Effect.NONE))
-    served = _served_by(hosts, most, cluster)
+    # A peer without Pods may route only one of the names to other Pods.
+    idle = tuple(each for each in most.idle if not any(each in name.called for name in shown))
+    served = _served_by(hosts, msgspec.structs.replace(most, idle=idle), cluster)
     if not any(name.own for name in names):
         fix = (
             "an ExternalName Service has no endpoints to share"

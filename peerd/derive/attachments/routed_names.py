@@ -39,19 +39,20 @@ class RoutedService(Record, frozen=True):
 class RoutedNames:
     """`table` has each RoutedName by `<namespace>/<host>`.
 
-    `with_other_backends` has the services whose routes lead to other services, by `<namespace>/<name>`.
+    `with_waypoint` has the shared services that have a waypoint, and `with_other_backends` those whose routes
+    lead to other services. Both are by `<namespace>/<name>`.
     """
 
     def __init__(
         self, engine: Engine, mode: RunMode, traffic: TrafficObjects, scoped: Collection[str, ScopedService]
     ) -> None:
         self._traffic = traffic
-        guarded = engine.filter(
+        self.with_waypoint = engine.filter(
             "shared services with a waypoint",
             (scoped,) if mode.has_mirrors else (),
             lambda each: each.info.service.has_waypoint,
         )
-        services = engine.derive("routed services", guarded, self._service)
+        services = engine.derive("routed services", self.with_waypoint, self._service)
         self.table = engine.derive_many("routed names", services, _by_host)
         self.with_other_backends = engine.filter(
             "services with other backends", (services,), lambda each: each.has_other_backends

@@ -112,6 +112,7 @@ class GlobalServices:
             gateways=gateways,
             admissions=admissions,
             pairing=self.pairs.as_caller,
+            routed=self.routed,
         )
         self.foreign_accounts = accepted.accounts
         self._named = NamedImports(given.settings, scoped.table)

@@ -83,7 +83,9 @@ class Obstacles:
         obstacles += drops
         has_ports = all(each.code != ReachProblem.NoTargetPort.code for each in lasting)
         if has_ports and not self._summaries.count_endpoints(ctx, scoped.info.key):
-            obstacles.append(self._no_endpoint(ctx, scoped))
+            routed = ctx.get(self._summaries.routed.table, str(scoped.info.object))
+            if routed is None or routed.is_partial:
+                obstacles.append(self._no_endpoint(ctx, scoped))
         return tuple(sorted(obstacles, key=lambda each: _WORST_FIRST.index(each.code))) or None
 
     def _of_kinds(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:

@@ -23,7 +23,6 @@ from peerd.derive.incremental.engine import Context
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import some_of
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import count_healthy
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.problems.base import Problem
 from peerd.model.problems.waypoints import WaypointProblem
@@ -80,8 +79,7 @@ class OwnersRules:
         told = peer.service.protection
         missed = rules.missed_by(told)
         if not missed:
-            has_pods = bool(count_healthy(peer.service.capacity))
-            return has_pods or rules.are_all_in(told) or self._may_refuse_waypoint()
+            return peer.service.has_own_pods or rules.are_all_in(told) or self._may_refuse_waypoint()
         if in_window:
             return True
         if told.spreads and not told.traffic_digests and not any(each.is_sticky for each in missed):

@@ -37,7 +37,7 @@ from peerd.derive.workloads.endpoints import by_service, takes_names
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.audience import Audience
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import FederatedService, PeerInfo, PeerView, count_healthy
+from peerd.model.federation import FederatedService, PeerInfo, PeerView
 from peerd.model.gateway_config import PAST_WAYPOINT, GatewayCluster, GatewayEndpoints, RefusedWaypoint
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.protection import grant_for
@@ -257,9 +257,7 @@ class PastWaypoints:
         for imported in imports:
             origin, theirs = imported.origin, imported.service
             hides = not verdicts[origin.peer].is_safe
-            may_circle = (
-                origin.cluster > self._cluster and count_healthy(theirs.capacity) and not origin.stale
-            )
+            may_circle = origin.cluster > self._cluster and theirs.has_own_pods and not origin.stale
             if theirs.protection.spreads and (hides or may_circle):
                 issuers = (peer.issuer for peer in known.clusters if peer.cluster == origin.cluster)
                 yield from (
@@ -285,7 +283,11 @@ def _in_series(scoped: ScopedService, own: OwnProtection | None, clusters: set[s
 def _by_effect(problem: Diagnostic, imports: list[Import]) -> Diagnostic:
     """Make *problem* a warning while each peer that it concerns keeps its requests for its own Pods."""
     concerned = (to.service for to in imports if to.origin.cluster in problem.clusters)
-    return problem.as_warning() if all(to.capacity and to.protection.spreads for to in concerned) else problem
+    return (
+        problem.as_warning()
+        if all(to.has_own_pods and to.protection.spreads for to in concerned)
+        else problem
+    )
 
 
 def _gateway_of_peer(_ctx: Context, _link: str, view: PeerView) -> str | None:

@@ -124,10 +124,15 @@ class Relays:
         return bool(parent.enforcement.foreign_waypoints) or not self._count_endpoints(ctx, parent.info.key)
 
     def _check(self, ctx: Context, service: str, problems: tuple[Diagnostic, ...]) -> dict[str, Diagnostic]:
-        """Report a closed service only if peers would call it: it has Pods, or its waypoint is shared."""
+        """Report a closed service only if peers would call it: it has Pods, backends or a shared waypoint."""
         scoped = ctx.get(self._names.scoped, service)
         if scoped is None:
             return {}
         waypoint = ctx.get(self._names.scoped, scoped.waypoint)
         is_shared = waypoint is not None and waypoint.definition is not None
-        return keyed([min(problems)]) if is_shared or self._count_endpoints(ctx, scoped.info.key) else {}
+        has_backends = ctx.get(self._names.routed.with_other_backends, service) is not None
+        return (
+            keyed([min(problems)])
+            if is_shared or has_backends or self._count_endpoints(ctx, scoped.info.key)
+            else {}
+        )

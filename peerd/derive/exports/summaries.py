@@ -15,6 +15,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.outside_endpoints import OutsideEndpoints
 from peerd.derive.exports.pod_groups import LocalPodGroups
 from peerd.derive.exports.relays import Relays, admitted_clusters
+from peerd.derive.exports.routed_pods import RoutedPods
 from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.incremental.engine import Context, Engine, Total
@@ -123,12 +124,19 @@ class Summaries:
             count_endpoints=self.count_endpoints,
             is_waypoint_down=self.is_waypoint_down,
         )
+        self.routed = RoutedPods(engine, given, self.endpoints, self._has_working_waypoint)
         scoped = given.global_services.scoped
         self.table = engine.derive(
             "summaries",
             scoped,
             self._summary,
-            joined=(given.global_services.narrow.table, bridges.table, self._services, self.groups.announced),
+            joined=(
+                given.global_services.narrow.table,
+                bridges.table,
+                self.routed.table,
+                self._services,
+                self.groups.announced,
+            ),
         )
 
     def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
@@ -149,7 +157,7 @@ class Summaries:
         narrowed = ctx.same(self._global_services.narrow.table) or _NOT_NARROWED
         local_host = self._global_services.local_host(definition.name, definition.namespace)
         service, namespace = ctx.same(self._services), ctx.get(self._mesh.namespaces, definition.namespace)
-        return FederatedService(
+        summary = FederatedService(
             name=definition.name,
             namespace=definition.namespace,
             global_host=definition.host,
@@ -179,6 +187,8 @@ class Summaries:
             names_unasked=scoped.reach.by_rule,
             groups=ctx.same(self.groups.announced) or NO_GROUPS,
         )
+        routed = ctx.same(self.routed.table)
+        return summary if routed is None else routed.add_to(summary)
 
     def _protection(
         self, ctx: Context, scoped: ScopedService, definition: Definition, local_host: str

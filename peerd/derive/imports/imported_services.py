@@ -10,6 +10,7 @@ from operator import eq
 
 import msgspec
 
+from peerd.derive.attachments.routed_names import RoutedNames
 from peerd.derive.attachments.waypoint_pairs import Pairing
 from peerd.derive.given import Given
 from peerd.derive.imports.draining import remaining_share
@@ -79,6 +80,12 @@ class Import(Record, frozen=True):
     is_waypoint: bool = False  # set only in mode addon, for a peer on our network
     closed_ports: tuple[int, ...] = ()  # to this cluster
     is_blocked: bool = False  # by our NetworkPolicies; set only by `Ranks.judged`
+    is_last_resort: bool = False  # it has only routed Pods, and each healthy cluster comes before it
+
+    def lacks_route(self, key: str) -> bool:
+        """Return whether the peer has only routed Pods, and the name *key* has no route to them."""
+        routed = self.service.protection.routed_hosts
+        return bool(routed) and key.partition("/")[2] not in routed
 
     def is_closed(self, key: str) -> bool:
         """Return whether the peer has closed the name with the resource name *key*."""
@@ -170,7 +177,9 @@ class Imports:
         gateways: NetworkGateways,
         admissions: Collection[str, Admission],
         pairing: Callable[[Context, str, FederatedService], Pairing | None],
+        routed: RoutedNames,
     ) -> None:
+        self._routed = routed
         self._pairing = pairing
         self._settings = given.settings
         self._mesh = given.mesh
@@ -259,6 +268,8 @@ class Imports:
             imported = msgspec.structs.replace(imported, pairing=shared(pairing))
         if service.protection.closed_ports:
             imported = self._with_closed_ports(imported)
+        if service.protection.routed_hosts:
+            imported = self._with_routed_pods(ctx, imported)
         is_near_mirror = source.origin.flat and self._settings.mode.has_mirrors
         if is_near_mirror and any(port.number == HBONE_PORT for port in service.ports):
             imported = msgspec.structs.replace(imported, is_waypoint=True)
@@ -278,6 +289,23 @@ class Imports:
         told = msgspec.structs.replace(told, closed=closed)
         return msgspec.structs.replace(
             imported, service=msgspec.structs.replace(imported.service, protection=told)
+        )
+
+    def _with_routed_pods(self, ctx: Context, imported: Import) -> Import:
+        """Keep the capacity of a service without Pods only if we may call its routes (routed_pods.py).
+
+        A grant would lead past these routes. Behind our own waypoint, routes run twice, as in a fail-over.
+        """
+        service, settings = imported.service, self._settings
+        if (
+            not (settings.mode.has_mirrors and service.waypoint)
+            or imported.grants_waypoint_of(settings.cluster_id)
+            or ctx.get(self._routed.with_other_backends, service.resource_name)
+        ):
+            return msgspec.structs.replace(imported, service=msgspec.structs.replace(service, capacity=()))
+        has_waypoint = ctx.get(self._routed.with_waypoint, service.resource_name) is not None
+        return msgspec.structs.replace(
+            imported, is_last_resort=has_waypoint or service.protection.routed_in_part
         )
 
     def _by_grant(self, imported: Import, network: str) -> Import:

@@ -38,7 +38,7 @@ from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
 from peerd.model.problems.routing import SteeringProblem
-from peerd.model.routing import USUAL, WHOLE, Health, Reason, Route
+from peerd.model.routing import USUAL, WHOLE, Effect, Health, Reason, Route
 from peerd.model.steering import Steering
 
 FINER = 100
@@ -174,7 +174,9 @@ class Routing:
         ranks = ranks or self.ranks
         route = self._route_by_health(ctx, ranks.judged(ctx, imported), key, ranks)
         if ranks.ready(imported):
-            return route
+            return (
+                _to_routed_pods(imported, key, route) if imported.service.protection.routed_hosts else route
+            )
         if ranks is self.ranks and imported.is_direct and self._ready_endpoints(ctx, imported):
             return route  # sidecars with HBONE, which are no capacity because other networks cannot call them
         # The share stays, because a Service may let ztunnel use Pods that are not ready.
@@ -380,6 +382,17 @@ class Routing:
         if scoped is None or scoped.definition is None:
             return None
         return scoped.info if key.partition("/")[2] in {scoped.definition.host, *scoped.aliases} else None
+
+
+def _to_routed_pods(imported: Import, key: str, route: Route) -> Route:
+    """Correct the *route* of a peer that has no Pod of the service, but routes it to other Pods."""
+    if imported.lacks_route(without_stand_in(key)) or (
+        imported.is_last_resort and not (route.share or route.last)
+    ):
+        return Route(Reason.NO_ENDPOINTS, 0)
+    if imported.service.protection.routed_in_part and route.share and route.effect is Effect.NONE:
+        return Route(Reason.PARTLY_ROUTED, route.share, route.scale, last=True)
+    return route
 
 
 def _fault_of(imported: Import) -> Reason | None:

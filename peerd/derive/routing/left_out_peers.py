@@ -144,7 +144,7 @@ class LeftOutPeers:
 
 def _has_ready_pods(service: FederatedService) -> bool:
     """Return whether a peer announces a ready Pod of a service, in ambient mode or with a sidecar."""
-    return bool(count_healthy(service.capacity) or count_healthy(service.sidecars))
+    return service.has_own_pods or bool(count_healthy(service.sidecars))
 
 
 def _service_with_pods(imported: Import) -> Iterable[str]:

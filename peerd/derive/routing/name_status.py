@@ -32,6 +32,7 @@ class NameStatus:
         backends: Collection[str, RouteStatus] | None = None,
     ) -> None:
         self._bridges = tables.exports.bridges
+        self._routed = tables.exports.routed.table
         self._local_host = given.global_services.local_host
         self._routing = tables.routing
         self._mode = given.settings.mode
@@ -84,7 +85,7 @@ class NameStatus:
             only_asked_names=self._only_asked_names,
             is_local=first.host == self._local_host(first.name, first.namespace),
             ordinary_host="" if clusters else self._ordinary_host(ctx, service),
-            idle_here=own and not is_serving,
+            idle_here=own and not is_serving and ctx.get(self._routed, service) is None,
             idle=tuple(idle[: STATUS_NAMES.value]),
             more_idle=max(0, len(idle) - STATUS_NAMES.value),
             here=bool(clusters) and is_serving and not is_passed_over,

@@ -41,7 +41,9 @@ def rank_of(imported: Import) -> int | None:
 def _undrained_rank(imported: Import) -> int | None:
     """Return the rank that a peer's service would have without draining."""
     rank = _RANK_OF_HEALTH.get(imported.health)
-    return max(rank, BLOCKED) if imported.is_blocked and rank is not None else rank
+    if rank is None:
+        return None
+    return max(rank, BLOCKED if imported.is_blocked else _DOUBTFUL if imported.is_last_resort else BEST)
 
 
 def stand_in_key(key: str) -> str:
@@ -183,14 +185,19 @@ class Ranks:
         if imported is None or (self._for_sidecars and not imported.service.sidecars):
             return None
         return Import(
-            imported.origin, key, imported.service, pairing=imported.pairing, is_blocked=imported.is_blocked
+            imported.origin,
+            key,
+            imported.service,
+            pairing=imported.pairing,
+            is_blocked=imported.is_blocked,
+            is_last_resort=imported.is_last_resort,
         )
 
 
 def _keys(imported: Import) -> Iterator[str]:
     """Yield the resource names of all hostnames that an import offers endpoints for, with their stand-ins."""
     for key in (imported.key, *(f"{imported.service.namespace}/{alias}" for alias in imported.aliases)):
-        if imported.is_closed(key):
+        if imported.is_closed(key) or imported.lacks_route(key):
             continue
         yield key
         if imported.replaces_waypoint:
