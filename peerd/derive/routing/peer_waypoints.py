@@ -9,6 +9,8 @@ the local one is down. So each of them must be shared with that peer, and its wa
 for each.
 """
 
+from collections import defaultdict
+
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.waypoint_rules import WaypointRules
@@ -19,6 +21,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
+from peerd.derive.routing.canaries import is_canary
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.waypoints import WaypointProblem
@@ -31,7 +34,7 @@ class PeerWaypoints:
     def __init__(
         self, engine: Engine, given: GivenNames, exports: Summaries, steering: Collection[str, SteeringPolicy]
     ) -> None:
-        self._settings = given.settings
+        self._given, self._settings = given, given.settings
         self._hostnames = given.hostnames.table
         self._names = names = given.global_services
         self._exports = exports
@@ -265,13 +268,26 @@ class PeerWaypoints:
         """Return a warning if a peer's waypoint cannot replace the local one, as it lacks some services."""
         waypoint = ctx.get(self._hostnames, key)
         gaps = [
-            (imported.origin.cluster, str(info.object))
+            (imported.origin.cluster, info)
             for imported in self._names.imports_of(ctx, key)
             for info in self._unguarded_by(ctx, imported.origin.peer, key)
         ]
         if waypoint is None or not gaps:
             return {}
-        clusters, services = (some_of(set(column)) for column in zip(*gaps, strict=True))
+        routed = (ctx.get(self._names.routed.table, info.key) for info in ctx.find(self._guarded, key))
+        routes = [route for name in routed if name for route in name.routes]
+        by_kind = defaultdict(list)
+        for cluster, info in gaps:
+            kind = WaypointProblem.WaypointHasNoStandIn
+            if is_canary(ctx, self._given, routes, info.service.hostname):
+                kind = WaypointProblem.CanaryPreventsStandIn
+            by_kind[kind].append((cluster, str(info.object)))
         return keyed(
-            [WaypointProblem.WaypointHasNoStandIn(waypoint.where, ATTACHED_FIELD, clusters, services)]
+            kind(
+                waypoint.where,
+                ATTACHED_FIELD,
+                some_of({to for to, _ in found}),
+                some_of({name for _, name in found}),
+            )
+            for kind, found in by_kind.items()
         )

@@ -235,6 +235,11 @@ class WaypointProblem(Area):
         "label these services istio.io/global=true and give them the same policies in both clusters, or give"
         " them another waypoint",
     )
+    CanaryPreventsStandIn = Warn[str, str](
+        "no call goes to the waypoint in {clusters} while this one is down: it would also get the calls to"
+        " the canary {services}",
+        "give the canary's Service another waypoint; routes of this one can still lead to it",
+    )
     WaypointNotPassed = Warn[str, str](
         "requests from {clusters} pass a waypoint there and ours, because only ours can apply {objects}."
         " They come only while that cluster has no ready Pod",

@@ -3,12 +3,12 @@
 import pytest
 
 from peerd.publish.steady_names import SteadyNames
-from tests.support.builders import attached
+from tests.support.builders import attached, kube_objects
 from tests.support.reported import Reported
 from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, ORDINARY, TWIN, mesh_of, ours, twin
 from tests.support.rigs.clusters import put_all, service
 from tests.support.rigs.routing import FAILING, SERVICE, change, notes, pods, scale
-from tests.support.rigs.two_waypoints import conditions
+from tests.support.rigs.two_waypoints import BOUND, SHARED_WAYPOINT, conditions, linked
 
 ROUTE = "HTTPRoute shop/rule"
 STAY = notes(weights="east=100,west=0")
@@ -117,3 +117,11 @@ def test_no_advice_asks_to_share_a_canary(name, selector, weight):
     assert mesh.east.codes(SERVICE) == ["CanaryHasNoEndpoint"]
     mesh.east.apply(put_all(pod))
     assert mesh.east.codes(SERVICE) == []
+
+
+@pytest.mark.provokes("CanaryPreventsStandIn")
+def test_nor_does_the_advice_for_a_shared_waypoint():
+    objects = [SHARED_WAYPOINT, *(kube_objects.service(name, BOUND) for name in ("reviews-canary", "other"))]
+    problems = linked(objects, objects)[0].problems("Service/shop/wp")
+    assert Reported("CanaryPreventsStandIn", "west", "shop/reviews-canary") in problems
+    assert Reported("WaypointHasNoStandIn", "west", "shop/other") in problems
