@@ -642,6 +642,9 @@ GATEWAY_REVOKED = Limit("gateway_revoked", 10_000, "certificates",
     "Gateways refuse only the most recently revoked certificates. The log says so.",
     "Counts the serial numbers in revocation lists. A gateway compares all of them with each caller's"
     " certificate, which takes 5 ms.")
+GATEWAY_CALLERS = Limit("gateway_callers", 1_000, "workloads",
+    "Through our gateway, further ones reach only the mixed names that all Pods of their namespace may call.",
+    "The workloads of one namespace whose egress NetworkPolicies allow more than that.")
 GATEWAY_WITHDRAWN = Limit("gateway_withdrawn", 2_000, "names",
     "The oldest names are forgotten. A tunnel to such a name continues, if it has not ended yet.",
     "Counts the names and ports whose export has ended. Gateways need them for 30 s, to end open tunnels.")

@@ -320,6 +320,8 @@ class World:
         generation = self._generation(given, tables)
         assignments, mirrors, gateway, subsets = generation.for_addon(self.flat.owned)
         self._commit_as("hop_replicas", gateway.probed)
+        self._commit_as("gateway_egress", gateway.egress.table)
+        self._report(gateway.diagnostics)
         self._commit_as("mirrors", mirrors.networks.mirrors)
         self._commit_as("mirrored", *mirrors.tables)
         self._commit_as("mirror_uses", mirrors.uses)

@@ -27,7 +27,7 @@ AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
 # Names of routes. They appear in the access log and say what happened to a request.
 EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "not-connect", "revoked"
 NOT_CHOSEN, FROM_WAYPOINT = "cluster-not-chosen", "past-waypoint"
-WAYPOINT_REFUSED = "waypoint-refused"
+WAYPOINT_REFUSED, EGRESS_DENIED = "waypoint-refused", "egress-denied"
 
 SERIALS_HEADER = "x-peerd-serials"
 """This header has the serial numbers of the caller's certificate and its issuers. Pods do not get it."""
@@ -77,6 +77,7 @@ def encode_route(
     first.append(_if_script_says("past_waypoint", _forward_envoys(CLUSTER_HEADER)))  # watch_tunnel.lua
     first[-1].name = FROM_WAYPOINT
     first.append(_if_script_says("waypoint_refused", refusal(WAYPOINT_REFUSED, 503, connect())))
+    first.append(_if_script_says("egress_denied", refusal(EGRESS_DENIED, 403, connect())))
     if importers is None:
         others = [_forward_envoys(":authority"), _forward(":authority")]
     else:

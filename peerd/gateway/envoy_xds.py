@@ -17,6 +17,7 @@ from peerd.model.gateway_config import (
     PAST_WAYPOINT,
     GatewayBridge,
     GatewayCluster,
+    LocalEgress,
     OwnGateway,
     gateway_group,
 )
@@ -107,6 +108,7 @@ class Gateways:
         self._importers: Audience | None = None
         self._audiences: dict[str, Audience] = {}  # by authority
         self._past_waypoints: dict[str, GatewayCluster] = {}
+        self._egress: LocalEgress | None = None
         self._withdrawn = WithdrawnNames()
         self._bridges: dict[str, GatewayBridge] = {}
         self.revocations = revocations
@@ -131,7 +133,10 @@ class Gateways:
             self._refused = self.revocations.serials
             route = envoy_routes.encode_route(self._refused, self._importers, self._audiences)
             yield ResourceChange(ROUTE, route.name, route)
-        if self._withdrawn.note(commit.gateway_clusters) or callers_changed or commit.gateways:
+        for _, egress in commit.gateway_egress:
+            self._egress = egress
+        names_changed = self._withdrawn.note(commit.gateway_clusters)
+        if names_changed or callers_changed or commit.gateways or commit.gateway_egress:
             own = filter(None, (self._own | dict(commit.gateways)).values())
             rules = encode_rules(
                 self.revocations.serials,
@@ -140,6 +145,7 @@ class Gateways:
                 self._withdrawn.names,
                 own,
                 past_waypoints=self._past_waypoints.values(),
+                egress=self._egress,
             )
             yield ResourceChange(ROUTE, rules.name, rules)
         for name, cluster in commit.gateway_clusters:

@@ -16,7 +16,7 @@ from peerd.gateway.envoy_packing import packed, resource
 from peerd.gateway.envoy_routes import add_script, audience_lists, refusal, script
 from peerd.limits import GATEWAY_WITHDRAWN, hit
 from peerd.model.audience import Audience
-from peerd.model.gateway_config import CHOSEN_CLUSTERS, GatewayCluster, OwnGateway
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, GatewayCluster, LocalEgress, OwnGateway
 from peerd.model.resource import ROUTE, Resource
 from peerd.xds.core.protobuf import version_of
 
@@ -56,6 +56,7 @@ def encode_rules(
     gateways: Iterable[OwnGateway],
     *,
     past_waypoints: Iterable[GatewayCluster] = (),
+    egress: LocalEgress | None = None,
 ) -> Resource:
     """The first three arguments are those of `encode_route`. The shortest times of *gateways* count."""
     own = tuple(gateways)
@@ -81,6 +82,8 @@ def encode_rules(
             else:
                 rules.setdefault(key, "")
                 rules[f"{'hides' if caller.hides_callers else 'circle'}/{key}/{caller.issuer}"] = ""
+    if egress is not None:
+        rules |= _egress_rules(egress)
     text = "".join(f"{quote(key, '/:')} {quote(value, ',')}\n" for key, value in rules.items())
     source = script("write_rules", RULES_FILE=RULES, RULES=text, VERSION=version_of(text.encode()))
     route = refusal(RULES, 404, pb.RouteMatch(prefix="/"))
@@ -89,10 +92,28 @@ def encode_rules(
     return resource(RULES, ROUTE, pb.RouteConfiguration(name=RULES, virtual_hosts=[host]))
 
 
+def _egress_rules(egress: LocalEgress) -> dict[str, str]:
+    """Return the rules for local_egress.lua. Each caller names its list of hosts, or none if all are open."""
+    rules = {f"mixed/{name.partition('/')[2]}": only_from for name, only_from in egress.names}
+    rules |= {f"peer/{issuer}": "" for issuer in egress.peers}
+    lists: dict[frozenset[str], str] = {}
+    for each in egress.namespaces:
+        workloads = ((f"{each.namespace}/{workload}", names) for workload, names in each.workloads)
+        for caller, names in ((each.namespace, each.names), *workloads):
+            rules[f"egress/{caller}"] = (
+                "" if names is None else lists.setdefault(names, f"hosts-{len(lists)}")
+            )
+    for names, key in lists.items():
+        rules[key] = ",".join(["", *sorted(name.partition("/")[2] for name in names), ""])
+    return rules
+
+
 def watch_tunnels(manager: pb.HttpConnectionManager, *, inbound: bool) -> None:
     """Add the filter that judges open tunnels. Those that leave the cluster end only by revocation."""
     direction = "inbound" if inbound else "outbound"
-    source = script("caller_issuer", "read_rules", "watch_tunnel", RULES_FILE=RULES, DIRECTION=direction)
+    source = script(
+        "caller_issuer", "read_rules", "local_egress", "watch_tunnel", RULES_FILE=RULES, DIRECTION=direction
+    )
     config = packed("extensions.filters.http.lua.v3.Lua", pb.Lua(default_source_code=source))
     manager.http_filters.insert(0, pb.Filter(name=RULES, typed_config=config))
 

@@ -1,6 +1,6 @@
 -- Ends an open HBONE tunnel when its caller has lost the right to it (open_tunnels.py).
 --
--- It follows caller_issuer.lua and read_rules.lua.
+-- It follows caller_issuer.lua, read_rules.lua and local_egress.lua.
 
 -- A script cannot reset a stream. But each tunnel carries TLS, and the Pod closes that at the first bad record.
 local BAD_RECORD = ("\0"):rep(2 ^ 15) -- longer than the rest of any record that has begun
@@ -61,18 +61,22 @@ end
 function envoy_on_request(handle)
   local headers, opened = handle:headers(), os.time()
   local tunnel = { authority = headers:get(":authority"), serials = headers:get(SERIALS_HEADER), opened = opened }
-  local age = DIRECTION == "inbound" and current_rules(opened).age
+  local age = DIRECTION == "inbound" and current_rules(opened, true).age -- a new tunnel gets the newest rules
   if age then -- the tunnels of a pool should not all end at once
     headers:replace("x-envoy-upstream-stream-duration-ms", ("%.0f"):format(age * math.random(800, 1000)))
   end
   if DIRECTION == "inbound" and headers:get("x-istio-source") == "waypoint" then
     tunnel.named = (headers:get(CALLER_HEADER) or ""):match("^[^,]+")
-    tunnel.way = way_of(handle, current_rules(opened, true), tunnel, opened)
+    tunnel.way = way_of(handle, current_rules(opened), tunnel, opened)
   end
   if tunnel.way and tunnel.way ~= ENTERS then
     local verdict = tunnel.way == PASSES and "past_waypoint" or "waypoint_refused"
     handle:streamInfo():dynamicMetadata():set(NAMESPACE, verdict, true)
     headers:replace(CLUSTER_HEADER, PAST_WAYPOINT .. tunnel.authority) -- Envoy then chooses the route again
+  end
+  if DIRECTION == "inbound" and is_denied_egress(handle, current_rules(opened), tunnel.authority) then
+    handle:streamInfo():dynamicMetadata():set(NAMESPACE, "egress_denied", true)
+    headers:replace(CLUSTER_HEADER, "none") -- Envoy then chooses the route again
   end
   local judged, reason = opened, nil
   for chunk in handle:bodyChunks() do

@@ -13,7 +13,14 @@ from peerd.identity import pem, x509_builder
 from peerd.identity.x509_builder import Issuer, utc
 from peerd.limits import GATEWAY_ISSUERS
 from peerd.model.audience import Audience, KnownCluster
-from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, GatewayCluster, RefusedWaypoint
+from peerd.model.gateway_config import (
+    CHOSEN_CLUSTERS,
+    PAST_WAYPOINT,
+    GatewayCluster,
+    LocalEgress,
+    NamespaceEgress,
+    RefusedWaypoint,
+)
 from peerd.transport.tls import TlsMaterial, public_key_sha256
 from tests.support.builders import cas
 from tests.support.builders.identities import START
@@ -263,3 +270,25 @@ async def test_a_foreign_waypoint_stays_refused_until_its_cluster_can_know_of_th
             await gateway.load_rules(encode_rules((), None, {}, withdrawn, (), past_waypoints=clusters))
             assert (await is_admitted(), await is_admitted(NORTH)) == (False, True)
         await until(is_admitted, what="the end of the refusal", pause=0.5)
+
+
+@pytest.mark.parametrize("importers", [None, audience(EAST, NORTH)], ids=["all may call", "with importers"])
+async def test_our_own_callers_reach_only_the_mixed_names_that_their_egress_allows(tmp_path, importers):
+    async def answers(namespace, workload, signer=EAST):
+        baggage = f"k8s.cluster.name=Kubernetes,k8s.namespace.name={namespace},k8s.pod.name={workload}"
+        return await statuses(gateway, signer, OPEN, CHOSEN, headers={"baggage": baggage})
+
+    first, second = (f"shop/{name.removesuffix(':80')}" for name in (OPEN, CHOSEN))
+    namespaces = (
+        NamespaceEgress("shop", frozenset(), (("web", frozenset({second})), ("admin", None))),
+        NamespaceEgress("batch", frozenset()),
+    )
+    egress = LocalEgress(((first, ""), (second, "shop")), namespaces, audience(NORTH).issuers)
+    async with running(tmp_path, audience(EAST, NORTH), importers=importers) as gateway:
+        await gateway.load_rules(encode_rules((), None, {}, (), (), egress=egress))
+        assert await answers("shop", "unknown") == [403, 403]
+        assert await answers("shop", "web") == [403, 200]
+        assert await answers("batch", "admin") == [403, 200], "the second name ignores other namespaces"
+        for caller in (("shop", "admin"), ("free", "unknown"), ("shop", "unknown", NORTH)):
+            assert await answers(*caller) == [200, 200], caller
+        await gateway.until_logged('"route":"egress-denied"')

@@ -86,6 +86,12 @@ class Audiences:
         """Return those of *clusters* that may call us, and that the gateway can tell from all others."""
         return ctx.ask(self._choices, tuple(sorted(clusters))).audience
 
+    def issuers_of_peers(self, ctx: Context) -> tuple[str, ...] | None:
+        """Return the CAs of all peers, or None if a peer's is not known or is ours."""
+        peers = ctx.ask(self._peers, ONLY)
+        is_unclear = peers.unpinned or ctx.get(self._own_issuer, ONLY) in peers.holders
+        return None if is_unclear else tuple(sorted(peers.holders))
+
     def allows_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
         """The gateway sees no certificate on that port, so it cannot keep any cluster out."""
         audience = self.of(ctx, scoped) or ctx.get(self.importers, ONLY)

@@ -85,12 +85,19 @@ def find_drops(policies_of: PoliciesOf, source: End, destination: End, port: int
             yield Drop(direction, source, destination, port, isolating, is_sure=answers == {False})
 
 
-def selects(policy: NetworkPolicy, direction: Direction, pods: End) -> bool | None:
-    """Return whether *policy* restricts a direction of *pods*, which are in its namespace."""
+def restricts(policy: NetworkPolicy, direction: Direction) -> bool:
+    """Return whether *policy* restricts a direction of the Pods that it selects."""
     spec = policy.spec
     # The API server fills in this default, but a file may lack it.
-    types = spec.policy_types or (Direction.INGRESS, *([Direction.EGRESS] if spec.egress else []))
-    return direction in types and _matches(spec.pod_selector, pods.labels, has_more=pods.has_more_labels)
+    return direction in (
+        spec.policy_types or (Direction.INGRESS, *([Direction.EGRESS] if spec.egress else []))
+    )
+
+
+def selects(policy: NetworkPolicy, direction: Direction, pods: End) -> bool | None:
+    """Return whether *policy* restricts a direction of *pods*, which are in its namespace."""
+    selector = policy.spec.pod_selector
+    return restricts(policy, direction) and _matches(selector, pods.labels, has_more=pods.has_more_labels)
 
 
 def admits_all_pods(policy: NetworkPolicy, destination: End, port: int) -> bool:
@@ -102,7 +109,7 @@ def admits_all_pods(policy: NetworkPolicy, destination: End, port: int) -> bool:
             peer.namespace_selector == everybody == (peer.pod_selector or everybody) for peer in rule.peers
         )
         for rule in policy.spec.ingress
-        if not rule.ports or any(_is_port(entry, port, destination) for entry in rule.ports)
+        if not rule.ports or any(is_port(entry, port, destination) for entry in rule.ports)
     )
 
 
@@ -113,13 +120,13 @@ def _allows(
     rules = policy.spec.egress if direction is Direction.EGRESS else policy.spec.ingress
     return any_of(
         not rule.peers
-        or any_of(_is_peer(peer, policy.metadata.namespace, other, where) for peer in rule.peers)
+        or any_of(is_peer(peer, policy.metadata.namespace, other, where) for peer in rule.peers)
         for rule in rules
-        if not rule.ports or any(_is_port(entry, *target) for entry in rule.ports)
+        if not rule.ports or any(is_port(entry, *target) for entry in rule.ports)
     )
 
 
-def _is_port(entry: NetworkPolicyPort, port: int, destination: End) -> bool:
+def is_port(entry: NetworkPolicyPort, port: int, destination: End) -> bool:
     """A name stands for a port of the destination's containers, in an egress rule too."""
     if (entry.protocol or "TCP") != "TCP":
         return False
@@ -128,7 +135,7 @@ def _is_port(entry: NetworkPolicyPort, port: int, destination: End) -> bool:
     return not entry.port or entry.port <= port <= (entry.end_port or entry.port)
 
 
-def _is_peer(peer: NetworkPolicyPeer, home: str, other: End, where: str) -> bool | None:
+def is_peer(peer: NetworkPolicyPeer, home: str, other: End, where: str) -> bool | None:
     """Selectors match only Pods of this cluster. Without a namespaceSelector, only those of *home*."""
     if peer.ip_block is not None:
         is_inside = _is_in_block(peer.ip_block, where)

@@ -3,7 +3,7 @@
 A ztunnel sends all calls of a hostname over its detour, or none, and a detour leads only to gateways. So the
 local Pods get their share through ours. The caller's mutual TLS still ends at the Pod, but the connection
 comes from the gateway's address. If that would matter to a policy, or the gateway fails, the name loses its
-detour, and ztunnels call only the local Pods again.
+detour, and ztunnels call only the local Pods again. The gateway itself enforces the callers' egress policies.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,8 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.policy.admission import reads_addresses
 from peerd.derive.problems import some_of
-from peerd.derive.routing.gateway_policies import GatewayNetworkPolicies
+from peerd.derive.routing.gateway_egress import OWN_CA, GatewayEgress
+from peerd.derive.routing.gateway_policies import network_obstacles
 from peerd.derive.routing.mixed_names import MixingObstacle, MixingRequest
 from peerd.derive.routing.tables import RoutingTables
 from peerd.limits import SELECTED_ACCOUNTS
@@ -52,8 +53,9 @@ class LocalGateway:
         self.address = engine.derive("cluster IP of our gateway", is_needed, self._address)
         self.probed = engine.derive_many("probed address of our gateway", self.address, _probe_target)
         self._fault = engine.memo("fault of our gateway", self._find_fault)
-        self._network_policies = GatewayNetworkPolicies(engine, given, tables.ends)
+        self._ends, self.egress = tables.ends, GatewayEgress(engine, given, tables)
         self.obstacles = engine.derive("obstacles to our gateway", tables.mixed.table, self._obstacle)
+        self.diagnostics = self.egress.diagnostics(engine, self.obstacles)
 
     def _if_asked_for(self, ctx: Context, key: str, _detour: DetourGateway) -> bool | None:
         """Return True if a local Service has asked for the global name *key*, or else None."""
@@ -86,13 +88,13 @@ class LocalGateway:
             return MixingObstacle(f"our gateway {key} has failed probes at {address_text(address)}", _CHECK)
         return None
 
-    def _obstacle(self, ctx: Context, _key: str, request: MixingRequest) -> MixingObstacle | None:
+    def _obstacle(self, ctx: Context, key: str, request: MixingRequest) -> MixingObstacle | None:
         """Return why ztunnels must call the local Pods of a mixed name directly, or None."""
-        if not request.moves_ztunnels or request.service.service.has_waypoint:
+        if not request.needs_gateway:
             return None
-        return next(self._obstacles_of_service(ctx, request.service), None) or ctx.ask(self._fault, ONLY)
+        return next(self._obstacles_of_service(ctx, key, request.service), None) or ctx.ask(self._fault, ONLY)
 
-    def _obstacles_of_service(self, ctx: Context, info: ServiceInfo) -> Iterator[MixingObstacle]:
+    def _obstacles_of_service(self, ctx: Context, key: str, info: ServiceInfo) -> Iterator[MixingObstacle]:
         """Yield each reason why a call through a working gateway would end otherwise than a direct one."""
         given, exports = self._given, self._exports
         export = ctx.get(exports.table, str(info.object))
@@ -105,7 +107,7 @@ class LocalGateway:
         if audience is not None and not audience.own_issuer:
             yield MixingObstacle(
                 "our gateway admits only chosen clusters, and cannot tell our callers from those of a peer",
-                "give each cluster a CA of its own, and pin all links",
+                OWN_CA,
             )
         kinds = ctx.find(given.kinds.kinds, info.key)
         policies = (each for kind in kinds for each in given.policies.at(ctx, kind.namespace, kind.policies))
@@ -113,7 +115,8 @@ class LocalGateway:
             yield MixingObstacle(
                 f"AuthorizationPolicy {some_of(names)} would see our gateway's address, and not the caller's"
             )
-        yield from self._network_policies.obstacles(ctx, info)
+        yield from network_obstacles(ctx, self._ends, info)
+        yield from self.egress.obstacles(ctx, key, info)
 
 
 def _probe_target(

@@ -34,6 +34,11 @@ class MixingRequest(Record, frozen=True):
     instead: str  # how to reach the peers by the ordinary name
 
     @property
+    def needs_gateway(self) -> bool:
+        """Whether ztunnels would call the local Pods through our own gateway."""
+        return self.moves_ztunnels and not self.service.service.has_waypoint
+
+    @property
     def only_fails_over(self) -> bool:
         """Whether it wants no call to leave ready Pods, so that an obstacle is worth no warning."""
         return not self.moves_ztunnels and self.field != ATTACHED_FIELD

@@ -16,3 +16,8 @@ class NetworkPolicyProblem(Area):
     NetworkPolicyNeedsWaypoint = Warn[str, str, int, str](
         f"the waypoints of peers may not skip ours, because {DROPS}", f"to let requests spread, {ALLOW}"
     )
+    NetworkPolicyStopsLocalCalls = Warn[str, str](
+        "{callers} cannot reach our Pods by {host} while its calls pass our gateway, because their egress"
+        " NetworkPolicies leave out that gateway or some of those Pods",
+        "if they call that name, allow port 15008 of the east-west gateway and of all Pods of this Service",
+    )

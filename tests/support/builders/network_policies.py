@@ -3,6 +3,12 @@
 IN_NAMESPACE, IN_CLUSTER = {"to": [{"podSelector": {}}]}, {"to": [{"namespaceSelector": {}}]}
 
 
+def to_namespace(name, **labels):
+    """Return a rule for the Pods with these *labels* in one namespace."""
+    namespaces = {"matchLabels": {"kubernetes.io/metadata.name": name}}
+    return {"to": [{"namespaceSelector": namespaces, "podSelector": {"matchLabels": labels}}]}
+
+
 def to_ranges(*ranges):
     return {"to": [{"ipBlock": {"cidr": each}} for each in ranges]}
 

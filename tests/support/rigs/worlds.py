@@ -93,7 +93,8 @@ def _gone(change):
 PARTS = (
     "addresses", "policies", "exports", "flat_exports", "segment_flat_exports", "takeovers", "peers",
     "wanted_hosts", "diagnostics", "generated", "federation", "paths", "gateways", "gateway_listeners",
-    "gateway_bridges", "gateway_clusters", "gateway_endpoints", "affected", "mirrors", "mirrored",
+    "gateway_bridges", "gateway_egress",
+    "gateway_clusters", "gateway_endpoints", "affected", "mirrors", "mirrored",
     "mirror_uses", "gateway_pods", "probed_links", "probed_services", "probed_endpoints",
     "routes", "obstacles", "chosen_flat_exports", "importers",
     "hop_listeners", "hop_services", "hop_targets", "hop_routes", "hop_replicas", "hop_callers", "hop_relay",

@@ -176,7 +176,7 @@ OWN_SUBSET = {"name": "here", "labels": {"topology.istio.io/cluster": "east"}}
         (network_policy("", SYSTEM, ingress=[{"from": TO_PEERS["to"]}]), "istio-system/all-ingress"),
         (network_policy("", SYSTEM, egress=[IN_NAMESPACE]), "istio-system/all-egress"),
         (network_policy("web", egress=[IN_NAMESPACE, TO_PEERS]), "web-egress"),
-        (network_policy("job", "other", egress=[TO_GATEWAY]), "job-egress"),
+        (network_policy("job", "other", egress=[TO_GATEWAY]), "NetworkPolicies of other, and cannot tell"),
         (running_gateway(ready=False)[-1], "no ready Pod"),
         (kube_objects.service("eastwest", ports=(443,), namespace=SYSTEM), "port 15008"),
         (kube_objects.pod("east-0", "reviews", "10.1.0.1", ambient=False), "ambient"),

@@ -128,12 +128,13 @@ def test_the_route_names_no_service():
     assert [each.name for each in host.routes] == [
         "past-waypoint",
         "waypoint-refused",
+        "egress-denied",
         "exported",  # for Envoys
         "exported",
         "malformed-authority",
         "not-connect",
     ]
-    assert host.routes[3].route.cluster_header == ":authority"
+    assert host.routes[4].route.cluster_header == ":authority"
 
 
 @pytest.mark.parametrize("name", [NAME, "a.b:1", "x-1.y.z.example:65535", "a.b.svc.cluster.local:80"])
