@@ -433,7 +433,7 @@ SUBSET_GROUPS = Limit("subset_groups", 16, "groups",
 SUBSET_ADDRESSES = Limit("subset_addresses", 64, "addresses",
     "Further groups of peers' Pods are in no subset. The Service reports that.",
     "A Service takes one for each group of each peer, until an hour after its end. A peer may have half.")
-SUBSET_ADDRESS_BYTES = Limit("subset_address_bytes", 200_000, "bytes",
+SUBSET_ADDRESS_BYTES = Limit("subset_address_bytes", 150_000, "bytes",
     "Further Services take the gateway's next address for subsets.",
     "An address lists its groups in an annotation of at most 256 KiB. No metric counts this limit.")
 TOLD_GATEWAYS = Limit("told_gateways", 8, "addresses",

@@ -59,7 +59,6 @@ class FlatEndpoints:
         self._local_services = given.inputs.services
         self._routing = routing
         self._is_addon = given.settings.mode.has_mirrors
-        self._has_mirrors = given.settings.mode.has_mirrors
         self._created = engine.derive(
             "ages of links",
             given.gateways.remote,
@@ -162,7 +161,7 @@ class FlatEndpoints:
             services=shared(tuple(sorted(services, key=lambda joined: joined.service))),
             locality=None if locality == Locality() else shared(locality),
             capacity=capacity,
-            labels=workload.labels if self._has_mirrors else (),  # ztunnels need none
+            labels=workload.labels if self._is_addon else (),  # ztunnels need none
         )
         return ClaimedEndpoint(workload, claimant)
 
