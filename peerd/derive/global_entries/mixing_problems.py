@@ -68,7 +68,6 @@ class MixingProblems:
             return MixingObstacle(cause, "see docs/reference/waypoints.md#when-requests-spread")
         is_left_out = peer.is_direct and request.moves_ztunnels and not info.service.has_waypoint
         if not is_left_out or request.field == WEIGHTS.field:
-            return (
-                None  # with weights, our Pods get entries beside the peer's. lost_shares.py reports the rest
-            )
+            # With weights, our Pods get entries beside the peer's. lost_shares.py reports the rest.
+            return None
         return MixingObstacle(SAME_NETWORK.cause, _NEEDS_WEIGHTS + request.instead)

@@ -106,9 +106,8 @@ class FlatEndpoints:
             return None  # none of the import's names has an address yet
         route, names = self._routing.choose(ctx, imported, names)
         if self._is_addon and route.scale == 1:
-            route = (
-                USUAL  # beside local Pods, `assign_load` chooses the endpoints that a partial drain leaves
-            )
+            # Beside local Pods, `assign_load` chooses the endpoints that a partial drain leaves.
+            route = USUAL
         return _FlatService(
             key=imported.key,
             namespace=imported.service.namespace,

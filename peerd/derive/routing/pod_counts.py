@@ -45,16 +45,18 @@ def _nearest_count(weight: float, others: float, least: int) -> int:
     return lower if wanted - low <= high - wanted else min(upper, ceil(weight))
 
 
-def counts_without_local_pods(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:
+def counts_without_local_pods(
+    weights: Mapping[str, float], least: Mapping[str, int], finer: int
+) -> dict[str, int]:
     """Return small numbers of Pods in the proportion of *weights*, for a hostname that only peers serve.
 
     If possible, each peer gets at least its number in *least*. A few Pods stay as they are, so that a change
-    of one peer leaves the mirrors of the others alone.
+    of one peer leaves the mirrors of the others alone. The sum is at most about 100 times *finer*.
     """
     total = sum(weights.values())
     if total <= max(_FEW, sum(least.values())) and all(weights[peer] >= least[peer] for peer in weights):
         return {peer: round(weight) for peer, weight in weights.items()}
-    return _smallest_counts(weights, least, _FINEST, _TOLERANCE)
+    return _smallest_counts(weights, least, finer * _FINEST, _TOLERANCE)
 
 
 def counts_for_standbys(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:

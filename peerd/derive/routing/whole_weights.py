@@ -14,6 +14,8 @@ from peerd.limits import MIRROR_WEIGHT
 from peerd.model.address import Workload
 from peerd.model.routing import WHOLE
 
+_MOST_IDENTITIES = 4  # a peer that has more gets over 1 % of the calls of ztunnels
+
 
 def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> dict[str, int]:
     """Return the weight of each peer that may get calls, by link, if the local Pods together weigh *local*.
@@ -32,16 +34,19 @@ def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> d
         wanted = {peer.link: _after_draining(name, peer) for peer in called}
     mirrored = [peer for peer in called if (peer.is_mirrored or name.is_mixed) and wanted[peer.link]]
     wanted = {peer.link: wanted[peer.link] for peer in mirrored}
+    # ztunnels count each identity behind a gateway as one Pod.
+    least = {to.link: to.min_pods for to in mirrored if not (to.is_direct or name.has_waypoint)}
+    is_steered = plan is not None and plan.weighted
     if not local:
-        return exact | counts_without_local_pods(wanted, _minimum_weights(name, peers, mirrored))
+        finer = min(_MOST_IDENTITIES, max(least.values(), default=1)) if is_steered else 1
+        return exact | counts_without_local_pods(wanted, _minimum_weights(name, peers, mirrored), finer)
     most = max_mirrored_pods(local) + sum(len(peer.pods) for peer in called if peer.is_direct)
-    is_reduced = (to for to in mirrored if to.route.share < WHOLE or (plan and plan.weighted))
-    least = {
-        to.link: to.min_pods
-        for to in is_reduced
-        if not (to.is_direct or name.has_waypoint or name.preference.levels)
+    may_leave = {
+        to.link for to in mirrored if is_steered or (to.route.share < WHOLE and not _must_stay(name, to))
     }
-    return exact | counts_with_local_pods(wanted, local, most, least)
+    return exact | counts_with_local_pods(
+        wanted, local, most, {link: least.get(link, 1) for link in may_leave}
+    )
 
 
 def _after_draining(name: NameFacts, peer: PeerAssignment) -> float:
@@ -49,8 +54,25 @@ def _after_draining(name: NameFacts, peer: PeerAssignment) -> float:
     if peer.route.share == WHOLE:
         return total_weight(peer.pods)
     weight = (total_weight(peer.pods) if peer.is_direct else peer.ready_pods) * peer.route.share / WHOLE
-    # A peer that only stands by stays in its mirror, so that istiod can fail over by itself.
-    return max(1, weight) if name.preference.levels and not peer.is_direct else weight
+    return max(1, weight) if _must_stay(name, peer) else weight
+
+
+def _must_stay(name: NameFacts, peer: PeerAssignment) -> bool:
+    """Return whether a partial drain must leave the peer an endpoint.
+
+    istiod can then fail over to a standby by itself, and a route to its cluster or region still works.
+    """
+    if name.preference.levels and not peer.is_direct:
+        return True
+    origin = peer.facts.imported.origin
+    return any(
+        any(
+            area.has(locality, origin.cluster, origin.network)
+            for locality in localities_of(peer.facts.imported)
+        )
+        for rule in name.attached_rules
+        for area in rule.areas
+    )
 
 
 def _minimum_weights(

@@ -63,11 +63,10 @@ class Wish:
                 return Excuse("only weights mix a global name on our network", problems)
             if has_pods and False in kinds and not self._mesh.has_gateway:
                 return Excuse("a mixed name needs our gateway", problems)
-        has_own_subset = any(
-            EAST.name in subset["labels"].values()
-            for tree in self._draft.others[EAST]
-            for subset in tree.get("spec", {}).get("subsets", ())
-        )
+        subsets = [to for tree in self._draft.others[EAST] for to in tree.get("spec", {}).get("subsets", ())]
+        if self._is_ordinary and subsets and has_pods and any(self._keeps(site) < 1 for site in wanted):
+            return Excuse("a partly drained peer keeps one Pod for a route to its subset")
+        has_own_subset = any(EAST.name in subset["labels"].values() for subset in subsets)
         if self._is_ordinary and self._has_waypoint(EAST) and True in kinds and has_own_subset:
             return Excuse("a peer's entries would join our subset", ("SubsetBeforeWeights",))
         if self._takes_nearest_pods() and any(self._keeps(site) < 1 for site in self._divide(self._groups())):

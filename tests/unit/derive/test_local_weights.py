@@ -97,6 +97,13 @@ def test_each_share_holds_by_both_names_for_ztunnels_and_envoys(count, flat):
         assert mesh.east.codes(SERVICE) == []
 
 
+@pytest.mark.parametrize(("count", "weights"), [(2, "east=99,west=1"), (0, "north=99,west=1")])
+def test_one_per_cent_holds_for_a_peer_with_three_service_accounts(count, weights):
+    mesh = weighted(count=count, annotations=notes(weights=weights))
+    change(mesh, "west", *(pod(f"more-{n}", "reviews", f"10.8.0.{n}", account=f"other-{n}") for n in (1, 2)))
+    assert mesh.percent()["west"] == 1
+
+
 def test_the_examples_of_the_manual_are_right():
     page = (ROOT / "docs/reference/routing.md").read_text("utf-8")
     examples = re.findall(r"(?m)^\| (`.*`) \| (\d+), (\d+), (\d+) \| (.*) \|$", page)
@@ -239,6 +246,13 @@ def test_a_partial_drain_rounds_to_the_nearest_share_and_the_status_shows_it(wei
     drain(mesh, "north", weight)
     assert (mesh.percent().get("north", 0), mesh.east.generated) == (share, {})
     assert f"north is drained and gets {share}" in status(mesh)
+
+
+def test_a_partly_drained_peer_stays_as_a_standby_and_for_a_route_to_its_subset():
+    subset = rule(subsets=[{"name": "north", "labels": {"topology.istio.io/cluster": "north"}}])
+    for mesh in (weighted(subset, annotations={}), weighted(annotations={DISTRIBUTION: "PreferClose"})):
+        drain(mesh, "north", 99)
+        assert mesh.of_envoys()["north"] == 1
 
 
 @pytest.mark.parametrize("distribution", ["PreferNetwork", "PreferRegion"])

@@ -236,14 +236,12 @@ def test_export_to_does_not_shut_out_our_callers():
     assert key_of("east") in way.audience.issuers
 
 
-@pytest.mark.parametrize(
-    ("annotations", "weights"),
-    [(ANY, {"west": 2, "north": 2}), (notes(weights="east=10,west=90"), {"west": 9})],
-)
-def test_on_a_flat_network_only_envoys_mix_and_the_service_says_so(annotations, weights):
-    mesh = mixed(annotations, flat=True)
-    assert (is_direct(mesh), mesh.of_envoys(HOST)) == (True, weights)
+def test_on_a_flat_network_ztunnels_mix_only_with_weights_and_the_service_says_so():
+    mesh = mixed(ANY, flat=True)
+    assert (is_direct(mesh), mesh.of_envoys(HOST)) == (True, {"west": 2, "north": 2})
     assert "our network" in why_not(mesh.east)
+    mesh.east.apply([ours(GLOBAL, annotations=notes(weights="east=1,west=1"))])
+    assert (mesh.percent(HOST), why_not(mesh.east)) == ({"east": 50, "west": 50}, "")
 
 
 ASKS = attached.reviews(annotations=ANY)
