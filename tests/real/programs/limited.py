@@ -2,6 +2,7 @@
 
 It answers with its first argument and its Pod's name, as often in a second as its second argument says.
 While the file `BROKEN` exists, it answers 503 or UNAVAILABLE. It needs grpcio, so it runs in peerd's image.
+With the third argument `abrupt`, it exits at SIGTERM without ending its connections.
 """
 
 import http.server
@@ -70,6 +71,8 @@ threading.Thread(target=web.serve_forever, daemon=True).start()
 
 # Like any server that is rolled out without loss, it goes on for a moment, and then ends its connections.
 signal.signal(signal.SIGTERM, lambda *_: threading.Timer(3, stopping.set).start())
+if "abrupt" in sys.argv[3:]:
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
 stopping.wait()
 server.stop(PATIENCE)
 time.sleep(PATIENCE)
