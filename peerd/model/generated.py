@@ -178,6 +178,14 @@ def recorded_addresses(tree: Mapping[str, Any]) -> dict[str, list[bytes]]:
     return recorded
 
 
+class WeightedPod(Record, frozen=True):
+    """One of our own Pods, as an endpoint of a Service with weights."""
+
+    name: str
+    uid: str
+    service: str  # `<namespace>/<name>`
+
+
 class GeneratedWorkloadEntry(Record, frozen=True):
     """Endpoints of one peer as a WorkloadEntry.
 
@@ -198,7 +206,7 @@ class GeneratedWorkloadEntry(Record, frozen=True):
     sidecar: bool = False  # the endpoint accepts Istio's older mutual TLS, not HBONE
     bridged: bool = False  # the endpoint accepts both: its gateway has a bridge for sidecars
     ports: tuple[tuple[str, int], ...] = ()  # (name, number) of each port that differs from the ServiceEntry
-    pod: tuple[str, str] | None = None  # the name and uid of our own Pod, if the entry only gives it a weight
+    pod: WeightedPod | None = None  # the entry stands for no peer, and only gives this Pod a weight
 
 
 class GeneratedServiceImport(Record, frozen=True):

@@ -173,9 +173,8 @@ def _workload_entry(entry: GeneratedWorkloadEntry) -> dict[str, Any]:
     # Without this label, istiod assumes that every WorkloadEntry with a service account has a sidecar.
     tls_mode = (TLS_MODE, "istio" if entry.sidecar or entry.bridged else "disabled")
     metadata = _metadata(entry, (*entry.labels, tls_mode), annotations)
-    if entry.pod is not None and all(entry.pod):  # Kubernetes deletes it with its Pod, also while we are away
-        name, uid = entry.pod
-        metadata["ownerReferences"] = [{"apiVersion": "v1", "kind": "Pod", "name": name, "uid": uid}]
+    if (pod := entry.pod) and pod.uid:  # Kubernetes deletes it with its Pod, also while we are away
+        metadata["ownerReferences"] = [{"apiVersion": "v1", "kind": "Pod", "name": pod.name, "uid": pod.uid}]
     return {"metadata": metadata, "spec": _nonempty(spec)}
 
 

@@ -253,11 +253,13 @@ class GeneratedObjects:
     def local_services(self, keys: Collection[str]) -> dict[str, str]:
         """Return the local Services whose calls depend on objects of *keys*, each with one of these keys."""
         labelled: dict[tuple[str, tuple[str, str]], set[str]] = {}
-        found = []
+        found, weighted = [], {}
         for key in keys:
             record = self._detours.get(key) or self._wanted.get(key) or self._live.get(key)
             if isinstance(record, GeneratedServiceEntry):
                 found.append((record, key))
+            elif isinstance(record, GeneratedWorkloadEntry) and record.pod:
+                weighted[record.pod.service] = key
             elif isinstance(record, GeneratedWorkloadEntry | Facts):
                 for label in record.labels:
                     labelled.setdefault((ref_of(key).namespace, label), set()).add(key)
@@ -268,7 +270,9 @@ class GeneratedObjects:
                 if selected := set.intersection(*matches):
                     found.append((entry, min(selected)))
         # A name in `_names` is served only by other clusters, so the Service may not exist in this cluster.
-        return {entry.service: key for entry, key in reversed(found) if entry.name_key not in self._names}
+        return weighted | {
+            entry.service: key for entry, key in reversed(found) if entry.name_key not in self._names
+        }
 
     @property
     def unwritten(self) -> Mapping[str, Collection[str]]:

@@ -42,6 +42,7 @@ class Demands:
     ) -> None:
         self._given, self._facts, self._merged = given, facts, tables.mixed.merged
         self._called_by_envoys, self._service_entries = called_by_envoys, service_entries
+        self._subsets = tables.exports.groups.subsets
         weighted = engine.filter(
             "names with weights",
             (tables.steering.table,),
@@ -162,15 +163,8 @@ class Demands:
 
     def _subset_keys(self, ctx: Context, name: NameFacts, host: str) -> tuple[str, ...]:
         """Return the labels that subsets use. The Pods leave a global name, so there any rule counts."""
-        given = self._given
-        if name.is_ordinary:
-            root = given.mesh.of(ctx).config.root_namespace
-            rules = [rule for rule in name.traffic_rules if name.is_from_owner(rule, root)]
-        else:
-            rules = [*name.attached_rules, *given.global_services.traffic.of_ingresses(ctx, host)]
-        objects = (ctx.get(given.inputs.attached, f"{to.kind}/{to.key}") for to in rules if to.subsets)
-        subsets = (subset for obj in objects if obj for subset in obj.spec["subsets"])
-        return tuple(sorted({key for subset in subsets for key in subset.get("labels", ())}))
+        others = () if name.is_ordinary else self._subsets.of(ctx, name.service.partition("/")[0], host, None)
+        return tuple(sorted({key for subset in (*name.subsets, *others) for key, _ in subset.labels}))
 
 
 def _can_be_weighted(name: NameFacts, info: ServiceInfo) -> bool:

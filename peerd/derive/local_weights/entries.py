@@ -18,7 +18,7 @@ from peerd.derive.names.generated_names import mirrored_name, private_selector
 from peerd.derive.routing.assignment import MirrorTarget
 from peerd.model import keys
 from peerd.model.address import Workload, ip_text
-from peerd.model.generated import LOCAL_WEIGHT_PREFIX, GeneratedWorkloadEntry
+from peerd.model.generated import LOCAL_WEIGHT_PREFIX, GeneratedWorkloadEntry, WeightedPod
 from peerd.model.mirror import WEIGHTED, Mirrored, MirrorKey
 from peerd.model.record import Record
 
@@ -131,7 +131,7 @@ def _entry(demand: Demand, pod: LocalPod, selector: Selector) -> GeneratedWorklo
         locality=_locality(pod),
         service_account=workload.service_account or "default",
         ports=tuple(sorted({name: targets[n] for n, name in names.items() if name and n in targets}.items())),
-        pod=(pod.facts.name, pod.facts.uid),
+        pod=WeightedPod(pod.facts.name, pod.facts.uid, str(demand.service.object)),
     )
 
 

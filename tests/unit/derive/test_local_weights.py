@@ -205,6 +205,17 @@ def test_entries_for_envoys_have_the_labels_of_subsets_unless_a_service_selects_
     )
 
 
+def test_another_teams_subset_of_a_global_name_keeps_our_pods():
+    tree = kube_objects.pod("one", "reviews", "10.9.0.1")
+    tree["metadata"]["labels"] |= {"track": "stable"}
+    theirs = attached(
+        "DestinationRule", "door", host=HOST, subsets=[{"name": "a", "labels": {"track": "stable"}}]
+    )
+    theirs["metadata"]["namespace"] = "edge"
+    mesh = weighted(*put_all(tree), put("DestinationRule", theirs), count=0, labels=GLOBAL)
+    assert [entry["metadata"]["labels"]["track"] for entry in entries(mesh).values()] == ["stable"]
+
+
 @everywhere
 @pytest.mark.provokes("WeightsAreRounded")
 def test_without_a_port_name_only_envoys_get_rounded_shares(flat):

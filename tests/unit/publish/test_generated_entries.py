@@ -9,9 +9,9 @@ from peerd.derive.addresses import GLOBAL_POOL, choose_allocation
 from peerd.derive.commit import Commit
 from peerd.kube.client import KubeClient
 from peerd.kube.writer import Writer
-from peerd.model.changes import AllocationChange, GeneratedChange, TakeoverChange
+from peerd.model.changes import AllocationChange, GeneratedChange, TakeoverChange, WrittenWeightChange
 from peerd.model.federation import Takeover
-from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
+from peerd.model.generated import GeneratedPort, GeneratedServiceEntry, GeneratedWorkloadEntry, WeightedPod
 from peerd.model.kube.meta import ObjectKey
 from peerd.publish.generated_entries import GeneratedEntries
 from peerd.publish.generated_manifests import RESOURCES
@@ -85,6 +85,36 @@ async def test_an_address_is_chosen_and_written_and_then_passed_on():
     assert change.allocation is not None
     recorded = rig.api.get(*NAME)["status"]["addresses"]
     assert [each["host"] for each in recorded] == [HOST, HOST]
+
+
+WEIGHT_KEY = "WorkloadEntry/shop/autogenlocal.reviews-1"
+WEIGHT = GeneratedWorkloadEntry(
+    "shop",
+    "autogenlocal.reviews-1",
+    "east",
+    "",
+    "",
+    (),
+    "10.0.0.1",
+    9,
+    pod=WeightedPod("one", "1", "shop/reviews"),
+)
+
+
+async def test_the_weight_of_a_pod_is_read_back_and_goes_even_while_a_peer_is_silent():
+    rig = Rig()
+    for entry in (WEIGHT, None):
+        rig.entries.committed(Commit(1, generated=((WEIGHT_KEY, entry),)))
+        rig.entries.delete_unused(frozenset({"istio-system/north"}))
+        await rig.writer.work()
+    assert rig.received == [WrittenWeightChange(WEIGHT_KEY, 9), WrittenWeightChange(WEIGHT_KEY, None)]
+
+
+async def test_a_refused_weight_is_reported_on_its_service():
+    rig = Rig()
+    rig.api.fail = [status(403, "Forbidden")] * 3
+    await rig.commit(generated=((WEIGHT_KEY, WEIGHT),))
+    assert [problem.object for problem in rig.entries.problems] == [WEIGHT_KEY, "Service/shop/reviews"]
 
 
 async def test_a_replica_without_the_lease_receives_the_same():
