@@ -85,7 +85,13 @@ _FORMS: dict[type[Record], dict[str, Form | None]] = {
     Capacity: {"network": _NETWORK, "locality": None},
     Locality: dict.fromkeys(("region", "zone", "subzone"), _PLACE),
     NamedPod: {"hostname": _LABEL, "workloads": _TEXT},
-    Protection: {"closed": _LONG, "open_by_grant": _LONG, "enforcement": None, "route_parents": None},
+    Protection: {
+        "closed": _LONG,
+        "open_by_grant": _LONG,
+        "routed_hosts": _LONG,
+        "enforcement": None,
+        "route_parents": None,
+    },
     Enforcement: {"foreign_waypoints": _LONG},
     Workload: {
         "uid": _LONG,
