@@ -22,7 +22,7 @@ from peerd.derive.attachments.route_effects import (
 from peerd.derive.attachments.routes import TrafficObject, spelt
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context
-from peerd.derive.local.services import SERVICE_ENTRY
+from peerd.derive.local.services import SERVICE_ENTRY, service_of_ordinary
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
@@ -163,8 +163,7 @@ class OutlineBuilder:
         return "" if service is None else service.spec.external_name.rstrip(".")
 
     def _service_key(self, host: str) -> str:
-        name, _, namespace = host.removesuffix(f".svc.{self._domain}").partition(".")
-        return f"{namespace}/{name}"
+        return service_of_ordinary(host, self._domain)
 
     def _digest(self, tree: object) -> int:
         return hash_of(spelt(tree, self._info.object.namespace, self._domain))

@@ -27,13 +27,12 @@ class RoutedService(Record, frozen=True):
     """A shared service that has such names."""
 
     scoped: ScopedService
-    hosts: tuple[str, ...]  # all of its names
     names: tuple[RoutedName, ...]
 
     @property
     def has_other_backends(self) -> bool:
         """Whether a route sends requests to another service now."""
-        return any(to.host not in self.hosts for name in self.names for to in name.backends)
+        return any(to.host not in self.scoped.hosts for name in self.names for to in name.backends)
 
 
 class RoutedNames:
@@ -60,14 +59,13 @@ class RoutedNames:
 
     def _service(self, ctx: Context, _key: str, scoped: ScopedService) -> RoutedService | None:
         """Return the names of a service that have routes, or None if it has no such name."""
-        info, definition = scoped.info, scoped.definition
-        hosts = info.service.hostname, *((definition.host,) if definition else ()), *scoped.aliases
+        info = scoped.info
         names = tuple(
             _routed_name(host, routes, info.protocols)
-            for host in dict.fromkeys(hosts)
+            for host in dict.fromkeys(scoped.hosts)
             if (routes := tuple(each for each in self._traffic.with_delegates(ctx, info, host) if each.rules))
         )
-        return RoutedService(scoped, hosts, names) if names else None
+        return RoutedService(scoped, names) if names else None
 
 
 def _by_host(_ctx: Context, _key: str, service: RoutedService) -> dict[str, RoutedName]:

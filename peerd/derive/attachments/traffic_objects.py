@@ -9,7 +9,10 @@ from peerd.derive.attachments.routes import TrafficObject, read_traffic_object
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo
+from peerd.derive.local.services import (
+    SERVICE_ENTRY,
+    ServiceInfo,
+)
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -61,8 +64,7 @@ class TrafficObjects:
 
     def by_host(self, ctx: Context, scoped: ScopedService) -> dict[str, list[TrafficObject]]:
         """Return the routes and DestinationRules for each name of a shared service."""
-        info, definition = scoped.info, scoped.definition
-        hosts = info.service.hostname, *((definition.host,) if definition else ()), *scoped.aliases
+        info, hosts = scoped.info, scoped.hosts
         return {host: [each for each in self.of(ctx, info, host) if each.digest] for host in hosts}
 
     def _outline(self, ctx: Context, service: str) -> RouteOutline:

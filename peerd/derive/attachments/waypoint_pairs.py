@@ -20,7 +20,11 @@ from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames
-from peerd.derive.local.services import ServiceInfo, hostname
+from peerd.derive.local.services import (
+    ServiceInfo,
+    hostname,
+    service_of_ordinary,
+)
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.limits import ROUTE_PARENTS, hit
@@ -261,7 +265,7 @@ class WaypointPairs:
         return bool(listed) and grant_for(self._settings.cluster_id, compared) in listed
 
     def _own_parents(self, ctx: Context, scoped: ScopedService) -> list[GuardedService]:
-        return self._mark_foreign(ctx, scoped.info.key, self._leading_to(ctx, _hosts_of(scoped)))
+        return self._mark_foreign(ctx, scoped.info.key, self._leading_to(ctx, scoped.hosts))
 
     def _leading_to(self, ctx: Context, hosts: tuple[str, ...]) -> list[GuardedService]:
         """Return our services whose routes lead to one of *hosts*."""
@@ -334,7 +338,7 @@ class WaypointPairs:
         if not info.service.has_waypoint:
             return None
         scoped = ctx.get(self._scoped, str(info.object))
-        hosts = dict.fromkeys((info.service.hostname, *(() if scoped is None else _hosts_of(scoped))))
+        hosts = dict.fromkeys((info.service.hostname, *(() if scoped is None else scoped.hosts)))
         routes = [each for host in hosts for each in self._traffic.with_delegates(ctx, info, host)]
         backends = {self._resolved(ctx, host) for route in routes for host in route.destinations}
         own = self._protections.enforcement(ctx, info)
@@ -346,19 +350,13 @@ class WaypointPairs:
 
     def _resolved(self, ctx: Context, host: str) -> str:
         """Return the target of an ExternalName, or else *host*."""
-        name, _, namespace = host.removesuffix(f".svc.{self._settings.domain}").partition(".")
-        service = ctx.get(self._inputs.services, f"{namespace}/{name}")
+        service = ctx.get(self._inputs.services, service_of_ordinary(host, self._settings.domain))
         return ("" if service is None else service.spec.external_name.rstrip(".")) or host
 
 
 def service_digest(name: str) -> int:
     """Return how an `Enforcement` names the service `<namespace>/<name>`."""
     return hash_of(name)
-
-
-def _hosts_of(scoped: ScopedService) -> tuple[str, ...]:
-    definition = scoped.definition
-    return scoped.info.service.hostname, *(() if definition is None else (definition.host,)), *scoped.aliases
 
 
 def _short_name(host: str) -> str:

@@ -20,6 +20,7 @@ from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context
+from peerd.derive.local.services import service_of_host
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import some_of
 from peerd.model.diagnostic import Diagnostic
@@ -99,7 +100,7 @@ class OwnersRules:
         ctx, names, routes = self._ctx, self._names, [each for each in missed if each.rules]
         own = ctx.get(names.pairs.table, self._info.key)
         for host in own.backends if own and routes and peer.service.protection.outline else ():
-            backend = "/".join(host.split(".")[1::-1])
+            backend = service_of_host(host)
             theirs = ctx.get(names.imports, (peer.origin.peer, backend))
             parents = theirs.service.protection.route_parents if theirs else ()
             is_routed = service_digest(str(self._info.object)) in {each.service for each in parents}

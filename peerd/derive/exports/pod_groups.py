@@ -122,7 +122,7 @@ class LocalPodGroups:
         if not self._given.settings.mode.has_mirrors or scoped.definition is None or is_narrow(key):
             return None
         info = scoped.info
-        hosts = dict.fromkeys((info.service.hostname, scoped.definition.host, *scoped.aliases))
+        hosts = dict.fromkeys(scoped.hosts)
         subsets = tuple(
             to for host in hosts for to in self.subsets.of(ctx, info.object.namespace, host, info)
         )

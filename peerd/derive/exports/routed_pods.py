@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from peerd.derive.attachments.routed_names import RoutedService
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.services import ServiceInfo
+from peerd.derive.local.services import ServiceInfo, key_of_host, service_of_ordinary
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.address import Locality
 from peerd.model.federation import Capacity, FederatedService
@@ -36,6 +36,13 @@ class RoutedOffer(Record, frozen=True):
         return replace(summary, capacity=self.capacity, protection=told)
 
 
+def is_missing_service(ctx: Context, given: GivenNames, host: str) -> bool:
+    """Return whether *host* has the form of a Service's name, but nothing in this cluster defines it."""
+    domain = given.settings.domain
+    service = ctx.get(given.inputs.services, service_of_ordinary(host, domain))
+    return host.endswith(f".svc.{domain}") and service is None and not ctx.find(given.hostnames.by_host, host)
+
+
 class RoutedPods:
     """Keeps each RoutedOffer in `table`, by `<namespace>/<name>`. `Summaries` passes two of its methods."""
 
@@ -46,6 +53,7 @@ class RoutedPods:
         endpoints: Callable[[Context, str], tuple[Capacity, ...]],
         has_working_waypoint: Callable[[Context, ScopedService], bool],
     ) -> None:
+        self._given = given
         self._names, self._by_host, self._mesh = given.global_services, given.hostnames.by_host, given.mesh
         self._endpoints, self._has_working_waypoint = endpoints, has_working_waypoint
         self.table = engine.derive("Pods behind routes", self._names.routed.with_other_backends, self._offer)
@@ -57,7 +65,7 @@ class RoutedPods:
             return None
         hosts = {to.host for name in service.names for to in name.backends}
         copies = {host for name in service.names for route in name.routes for host in route.mirrors}
-        if any(self._is_routed_again(ctx, host) for host in sorted((hosts | copies) - {*service.hosts})):
+        if any(self._is_routed_again(ctx, host) for host in sorted((hosts | copies) - {*scoped.hosts})):
             return None
         pods = {host: self._local_pods(ctx, host) for host in sorted(hosts)}
         names = [name for name in service.names if any(pods[to.host] for to in name.backends)]
@@ -82,12 +90,16 @@ class RoutedPods:
 
     def _is_routed_again(self, ctx: Context, host: str) -> bool:
         """Return whether our waypoint may send a backend's requests into a peer's that has routes for it."""
-        if any(self._enters_no_waypoint(ctx, info) for info in ctx.find(self._by_host, host)):
+        infos = ctx.find(self._by_host, host)
+        if any(self._enters_no_waypoint(ctx, info) for info in infos):
             return False
-        namespace = host.partition(".")[2].partition(".")[0]
+        if not infos and ctx.get(self._names.names, key_of_host(host)) is None:
+            return not is_missing_service(
+                ctx, self._given, host
+            )  # an ExternalName or alias may lead anywhere
         return any(
             to.service.waypoint and to.service.protection.traffic_digests[:1] != (0,)
-            for to in self._names.imports_of(ctx, f"{namespace}/{host}")
+            for to in self._names.imports_of(ctx, key_of_host(host))
         )
 
     def _enters_no_waypoint(self, ctx: Context, info: ServiceInfo) -> bool:

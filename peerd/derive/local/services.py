@@ -93,6 +93,22 @@ def hostname(name: str, namespace: str, domain: str) -> str:
     return f"{name}.{namespace}.svc.{domain}"
 
 
+def service_of_host(host: str) -> str:
+    """Return the `<namespace>/<name>` of the service that an ordinary or a global name stands for."""
+    return "/".join(host.split(".")[1::-1])
+
+
+def service_of_ordinary(host: str, domain: str) -> str:
+    """Return the same for an ordinary name. For another host, the result is the key of no Service."""
+    name, _, namespace = host.removesuffix(f".svc.{domain}").partition(".")
+    return f"{namespace}/{name}"
+
+
+def key_of_host(host: str) -> str:
+    """Return the `<namespace>/<host>` of an ordinary or a global name."""
+    return f"{service_of_host(host).partition('/')[0]}/{host}"
+
+
 def valid_port(number: int) -> bool:
     return 0 < number < 65536
 

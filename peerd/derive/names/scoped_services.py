@@ -64,6 +64,15 @@ class ScopedService(Record, frozen=True):
     has_global_names: bool = True  # if not, `definition` only marks its endpoints as exported
     is_selected: bool = False  # by a rule that shares, such as that for `istio.io/global`
 
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """All of its names: the ordinary one, the global one and the aliases."""
+        return (
+            self.info.service.hostname,
+            *((self.definition.host,) if self.definition else ()),
+            *self.aliases,
+        )
+
 
 class ScopedServices:
     """ScopedService records under `<namespace>/<name>`. A Service wins over a ServiceEntry with that key."""

@@ -115,7 +115,7 @@ class OutboundDrops:
             for name in (info.key, scoped.definition.key)
         )
         waypoints = waypoint_pods(ctx, ends, self._exports, info)
-        hosts = info.service.hostname, scoped.definition.host, *scoped.aliases
+        hosts = scoped.hosts
         ingresses = [] if waypoints and info.service.ingress_use_waypoint else self._routing_to(ctx, hosts)
         blocked, failing, needed, guessed = set(), set(), list[Drop](), list[Drop]()
         for link, cluster in sorted((ordinary | of_global_name).items()):

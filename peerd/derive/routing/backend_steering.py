@@ -7,7 +7,7 @@ backend decide which cluster answers, and those of the called Service do not.
 from peerd.derive.attachments.routed_names import RoutedName, RoutedService
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.services import SERVICE
+from peerd.derive.local.services import SERVICE, service_of_host
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.canaries import is_canary
@@ -32,7 +32,7 @@ class BackendSteering:
         for field, value in self._settings(ctx, service.scoped).items():
             routes, backends = set[str](), set[str]()
             for name in service.names:
-                for host in sorted({to.host for to in name.backends} - {*service.hosts}):
+                for host in sorted({to.host for to in name.backends} - {*service.scoped.hosts}):
                     if backend := self._backend_without(ctx, name, host, field, value):
                         backends.add(backend)
                         routes.update(str(route) for route in name.routes if host in route.destinations)
@@ -47,7 +47,7 @@ class BackendSteering:
         Beside the Service's own Pods, or as a canary, a backend may stay local or have settings of its own.
         """
         infos = [info for info in ctx.find(self._given.hostnames.by_host, host) if info.source == SERVICE]
-        key = str(infos[0].object) if infos else "/".join(reversed(host.split(".")[:2]))
+        key = str(infos[0].object) if infos else service_of_host(host)
         scoped = ctx.get(self._names.scoped, key)
         is_optional = not name.is_diverted or is_canary(ctx, self._given, name.routes, host)
         if scoped is None or scoped.definition is None:

@@ -6,8 +6,9 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routed_names import RoutedName
 from peerd.derive.attachments.routes import Area, Backend, TrafficObject
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.routed_pods import is_missing_service
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.services import SERVICE
+from peerd.derive.local.services import SERVICE, key_of_host
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
 from peerd.derive.routing.canaries import is_canary
@@ -93,7 +94,7 @@ class Backends:
         if not is_other:
             return ""
         if (assignment := self._assignment_of(ctx, backend.host)) is None:
-            return "there is no such Service" if self._is_missing(ctx, backend.host) else ""
+            return "there is no such Service" if is_missing_service(ctx, self._given, backend.host) else ""
         own = ctx.get(self._given.global_services.scoped, name.service)
         refusing = [
             to.origin.cluster
@@ -107,23 +108,12 @@ class Backends:
 
     def _failure_of_subset(self, ctx: Context, backend: Backend) -> str | None:
         """Return why the requests to a subset by labels fail, or "". Return None for any other backend."""
-        namespace = backend.host.partition(".")[2].partition(".")[0]
-        status = ctx.get(self._subsets, f"{namespace}/{backend.host}") if backend.subset else None
+        status = ctx.get(self._subsets, key_of_host(backend.host)) if backend.subset else None
         return status.failures.get(backend.subset) if status else None
-
-    def _is_missing(self, ctx: Context, host: str) -> bool:
-        """Return whether *host* has the form of a Service's name, but nothing in this cluster defines it."""
-        short = host.removesuffix(f".svc.{self._given.settings.domain}")
-        name, _, namespace = short.partition(".")
-        is_defined = ctx.find(self._by_host, host) or ctx.get(
-            self._given.inputs.services, f"{namespace}/{name}"
-        )
-        return short != host and not is_defined
 
     def _assignment_of(self, ctx: Context, host: str) -> LoadAssignment | None:
         """Return where the calls of *host* go; None if no peer exports it."""
-        namespace = host.partition(".")[2].partition(".")[0]
-        return ctx.get(self._assignments, f"{namespace}/{host}")
+        return ctx.get(self._assignments, key_of_host(host))
 
     def _who_answers(self, ctx: Context, host: str) -> BackendStatus | None:
         """Return the clusters that get the requests for a backend; None if it is outside the mesh."""

@@ -131,6 +131,12 @@ def test_there_is_no_offer_while_a_peer_could_route_the_backend_back():
     assert calls_peer(east)
 
 
+def test_nor_while_an_external_name_could_lead_back():
+    alias = service("alias", type="ExternalName", externalName=HOST)
+    east, _ = linked([UNREADY, NO_WAYPOINT], [*EMPTY, alias, route(to(canary=1, alias=1))])
+    assert not calls_peer(east)
+
+
 def test_older_releases_and_other_modes_see_no_endpoint():
     _, west = linked([], [*EMPTY, ALL_TO_CANARY])
     export = west.exports["shop/reviews"]
