@@ -9,10 +9,7 @@ from peerd.derive.attachments.routes import TrafficObject, read_traffic_object
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import (
-    SERVICE_ENTRY,
-    ServiceInfo,
-)
+from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService

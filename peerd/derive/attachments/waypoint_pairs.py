@@ -20,11 +20,7 @@ from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames
-from peerd.derive.local.services import (
-    ServiceInfo,
-    hostname,
-    service_of_ordinary,
-)
+from peerd.derive.local.services import ServiceInfo, hostname, service_of_ordinary
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.limits import ROUTE_PARENTS, hit
