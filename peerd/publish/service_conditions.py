@@ -240,8 +240,9 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
         return false(
             ROUTED, reason, "; ".join([f"calls to {name.host} have no path that works", *causes, *rest])
         )
-    if reason != CLOSED and (name.routes.diverted_by or (called and name.routes.cut_off)):
-        return _by_routes(name)
+    cut_off = [other for other in (name, *names) if called and other.routes.cut_off]
+    if reason != CLOSED and (name.routes.diverted_by or cut_off):
+        return _by_routes(cut_off[0] if cut_off else name)
     if failing := sorted(other.host for other in names if other.effect is Effect.FAILING):
         causes.append(f"calls to {some(failing)} have no path that works")
     if reason == CLOSED:

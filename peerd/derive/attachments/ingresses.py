@@ -4,6 +4,8 @@ A route names a Gateway, of Istio's API or of the Gateway API, and that Gateway 
 are named `<kind>/<namespace>/<name>`.
 """
 
+from collections.abc import Container
+
 from peerd.derive.attachments.routes import named_gateways, read_traffic_object
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
@@ -53,8 +55,12 @@ class Ingresses:
         routes = engine.derive("routes of gateways", inputs.attached, self._route)
         self._routes = engine.index("routes of gateways by backend", routes, lambda _k, route: route.leads_to)
 
-    def that_route_to(self, ctx: Context, host: str) -> set[GatewayPods]:
-        direct = ctx.find(self._routes, host)
+    def that_route_to(
+        self, ctx: Context, host: str, namespaces: Container[str] | None = None
+    ) -> set[GatewayPods]:
+        """Return the gateways that have a route to *host*. *namespaces* limits whose routes count."""
+        routes = ctx.find(self._routes, host)
+        direct = [to for to in routes if namespaces is None or to.name.split("/")[1] in namespaces]
         delegating = (above for route in direct for above in ctx.find(self._routes, route.name))
         gateways = sorted({gateway for route in (*direct, *delegating) for gateway in route.gateways})
         return {pods for gateway in gateways for pods in ctx.find(self._by_gateway, gateway)}

@@ -106,7 +106,10 @@ class SubsetAssignments:
             # Two writes are not atomic. So all peers count twice, and no WorkloadEntry has to go.
             peers = [replace(to, rest=to.rest + _envoy_weight(name, to.peer)) for to in peers]
         replicas = " ".join(to.value for to in ctx.find(self.addresses.replicas, ONLY))
-        return SubsetAssignment(whole, tuple(peers), local, xxh32_hexdigest(replicas.encode()))
+        ports = sorted({to.address.port for peer in peers for to in peer.members if to.address and to.weight})
+        return SubsetAssignment(
+            whole, tuple(peers), local, xxh32_hexdigest(replicas.encode()), judge.needed_openings(ports)
+        )
 
     def _on_our_network(
         self, ctx: Context, name: NameFacts, peer: PeerAssignment, judge: SubsetObstacles
@@ -168,8 +171,9 @@ class SubsetAssignments:
             )
             members.append(member)
         rest = max(0, whole - sum(member.weight for member in members))
+        skipping = tuple(map(str, judge.skipping_routes(peer)))
         needed = tuple(sorted(wanted)) if _is_possible(of_peer) else ()
-        return PeerMembers(peer, tuple(members), rest, reserved, needed, judge.only_for(peer))
+        return PeerMembers(peer, tuple(members), rest, reserved, needed, judge.only_for(peer), skipping)
 
     def _last_resort(
         self, ctx: Context, key: str, subset: LabelSubset, peers: Sequence[PeerMembers]

@@ -1,18 +1,20 @@
 """Decides whether the subsets of a hostname may use a peer. If in doubt, they may not."""
 
-from collections.abc import Iterator
-from functools import cached_property
+from collections.abc import Container, Iterable, Iterator, Sequence
+from itertools import islice
 
 from peerd.derive.attachments.routes import Backend, TrafficObject
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context
 from peerd.derive.network.inbound import waypoint_pods
-from peerd.derive.network.rules import End
+from peerd.derive.network.openings import Opening, find_openings
+from peerd.derive.network.rules import Drop, End
 from peerd.derive.problems import some_of
-from peerd.derive.routing.assignment import NameFacts, PeerAssignment
+from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, NameFacts, PeerAssignment
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.derive.subsets.records import Obstacle, SubsetAddress
+from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.bridge import Way
 from peerd.model.keys import CLUSTER, INGRESS_USE_WAYPOINT
 
@@ -43,9 +45,7 @@ class SubsetObstacles:
 
     def routed_subsets(self) -> set[str]:
         """Return the subsets to which the owner's routes send requests. Only these may wake a standby."""
-        routes = [route for route, _ in self._routes]
-        if self._own:
-            routes = self._given.global_services.traffic.from_owner(self._ctx, self._own, routes)
+        routes = self._from_owner([route for route, _ in self._routes])
         return {to.subset for route, to in self._routes if to.weight and route in routes}
 
     def of_peer(self, peer: PeerAssignment) -> Iterator[Obstacle]:
@@ -66,14 +66,29 @@ class SubsetObstacles:
         if own and waypoints and (cause := waypoints.standby_cause(self._ctx, own, imported, self._host)):
             yield Obstacle(f"it stands by while the Service has a ready Pod here: {cause}", _OTHER_PROBLEMS)
 
+    def skipping_routes(self, peer: PeerAssignment) -> list[TrafficObject]:
+        """Return the routes to subsets whose requests would have to enter the peer's waypoint."""
+        routes = dict.fromkeys(route for route, _ in self._routes if peer.facts.imported.service.waypoint)
+        return list(filter(self._skips_waypoint, routes))
+
     def only_for(self, peer: PeerAssignment) -> tuple[str, ...]:
-        """Return our waypoint's identities if it alone calls subsets, and the others must enter the peer's.
+        """Return our waypoint's identities, if all other callers must enter the peer's waypoint.
 
         Envoys use a group's endpoint also for requests to the whole Service, and these must go on working.
+        If the other callers want only subsets, they ask for the group too, and the peer refuses them.
         """
-        if not peer.facts.imported.service.waypoint or self._own is None or self._route_past_waypoint:
+        if not peer.facts.imported.service.waypoint or self._own is None:
+            return ()
+        if self.skipping_routes(peer) and not self._has_plain_ingress():
             return ()
         return tuple(sorted(self._tables.exports.waypoint_identities(self._ctx, self._own)))
+
+    def needed_openings(self, ports: Iterable[int]) -> tuple[Opening, ...]:
+        """Return the NetworkPolicies that keep a caller of any team from these *ports* of our gateway."""
+        ctx, ends = self._ctx, self._tables.ends
+        callers = self._callers(None) if ends.has_policies(ctx) else ()
+        drops = (drop for port in ports for caller in callers for drop in self._drops(caller, port))
+        return tuple(find_openings(islice(drops, NETWORK_POLICY_DROPS.value)))
 
     def of_network_policies(self, peer: PeerAssignment, address: SubsetAddress) -> Obstacle | None:
         """Return the NetworkPolicies that close the way to a peer through this *address* of our gateway."""
@@ -82,10 +97,9 @@ class SubsetObstacles:
             return None
         relays = [relay for relay, _ in ends.gateways(ctx)]
         onward = [drop for relay in relays for to in theirs.gateways for drop in ends.drops(ctx, relay, *to)]
-        by_caller = [
-            [drop for relay in relays for drop in ends.drops(ctx, caller, relay, address.port)]
-            for caller in self._callers
-        ]
+        routes = self._from_owner(ctx.find(self._given.global_services.traffic.ingress_routes, self._host))
+        owners = {self._name.service.partition("/")[0], *(route.key.partition("/")[0] for route in routes)}
+        by_caller = [self._drops(caller, address.port) for caller in self._callers(owners)]
         if (drop := next((drops[0] for drops in (onward, *by_caller) if drops), None)) is None:
             return None
         return Obstacle(
@@ -109,35 +123,33 @@ class SubsetObstacles:
                 "requests must pass its waypoint, which would choose the version again",
                 "give the Service the same waypoint, policies and routes in both clusters, and call no alias",
             )
-        elif route := self._route_past_waypoint:
+        elif routes := self._from_owner(self.skipping_routes(peer)):
             yield Obstacle(
-                f"{route} skips our waypoint, so the peer's would choose the version again",
+                f"{routes[0]} skips our waypoint, so the peer's would choose the version again",
                 f"let the Service's own waypoint choose the subset; for an ingress gateway, label the Service"
                 f" {INGRESS_USE_WAYPOINT}=true",
-                allows_last_resort=True,  # that route's requests fail with and without the peer
+                allows_last_resort=not self._has_plain_ingress(),  # that route then fails either way
             )
 
     def _of_gateway(self, peer: PeerAssignment) -> Iterator[Obstacle]:
         """Yield why the peer's gateway must stay one ordinary endpoint."""
         name, imported = self._name, peer.facts.imported
         if imported.bridge_of_envoys(behind_our_waypoint=name.has_waypoint) is Way.FROM_SIDECARS:
-            yield Obstacle("sidecars share its endpoints for a bridge", "make each version a Service")
-        rules = [
-            peer.status.splitting_rule,
-            *(str(rule) for rule in name.attached_rules if rule.names_network),
-        ]
-        for subset in name.subsets:
-            inside = {
-                subset.area.has(to, peer.cluster, imported.origin.network) for to in localities_of(imported)
-            }
-            if len(inside) > 1 or (subset.area.network and True in inside):
-                rules.append(subset.rule)
-        for rule in filter(None, rules):
             yield Obstacle(
-                f"{rule} names a network, or selects only some localities behind its gateway",
-                f"select by {CLUSTER}, or by a locality that covers the whole cluster",
+                "sidecars share its endpoints for a bridge", "turn the bridge off", allows_last_resort=True
             )
+        network = imported.origin.network
+        naming = (str(rule) for rule in name.attached_rules if _names_network(rule, network))
+        splitting = {peer.status.splitting_rule} & {
+            MESH_LOCALITY_RULE,
+            *map(str, self._from_owner(name.traffic_rules)),
+        }
+        for rule in (*splitting, *naming):
+            yield _by_place(rule, allows_last_resort=True)  # that rule needs the ordinary endpoint
         for subset in name.subsets:
+            inside = {subset.area.has(place, peer.cluster, network) for place in localities_of(imported)}
+            if len(inside) > 1 or subset.area.network == network:
+                yield _by_place(subset.rule, allows_last_resort=False)
             if subset.is_sticky:
                 yield Obstacle(
                     f"{subset.rule} has sticky sessions, which its gateway cannot keep",
@@ -145,28 +157,52 @@ class SubsetObstacles:
                     allows_last_resort=True,
                 )
 
-    @cached_property
-    def _route_past_waypoint(self) -> TrafficObject | None:
-        """A route by which an ingress gateway or another Service's waypoint calls one of the subsets."""
-        if (own := self._own) is None:
-            return None
-        for route, _ in self._routes:
-            by_host = self._given.hostnames.by_host
-            parents = (info for target in route.targets for info in self._ctx.find(by_host, target.name))
-            if any(not set(info.waypoints) <= set(own.waypoints) for info in parents):
-                return route
-            if route.has_ingress and not own.service.ingress_use_waypoint:
-                return route
-        return None
+    def _from_owner(self, routes: Sequence[TrafficObject]) -> Sequence[TrafficObject]:
+        """Return those *routes* that may move the requests of all callers (decision D107)."""
+        traffic = self._given.global_services.traffic
+        return traffic.from_owner(self._ctx, self._own, routes) if self._own else routes
 
-    @cached_property
-    def _callers(self) -> list[End]:
-        """The Service's waypoint, and the ingress gateways that choose among its endpoints themselves."""
+    def _has_plain_ingress(self) -> bool:
+        """Return whether an ingress gateway skips our waypoint to call the Service without such a subset."""
+        routes = self._ctx.find(self._given.global_services.traffic.ingress_routes, self._host)
+        backends = ((route, to) for route in filter(self._skips_waypoint, routes) for to in route.backends)
+        return any(to.host == self._host and (route, to) not in self._routes for route, to in backends)
+
+    def _skips_waypoint(self, route: TrafficObject) -> bool:
+        """Return whether an ingress gateway or another Service's waypoint chooses a *route*'s endpoints."""
+        if (own := self._own) is None:
+            return False
+        by_host = self._given.hostnames.by_host
+        parents = (info for target in route.targets for info in self._ctx.find(by_host, target.name))
+        by_ingress = route.has_ingress and not own.service.ingress_use_waypoint
+        return by_ingress or any(not set(info.waypoints) <= set(own.waypoints) for info in parents)
+
+    def _drops(self, caller: End, port: int) -> list[Drop]:
+        """Return the dropped connections from a *caller* to a *port* of our gateway's Pods."""
+        ctx, ends = self._ctx, self._tables.ends
+        return [drop for relay, _ in ends.gateways(ctx) for drop in ends.drops(ctx, caller, relay, port)]
+
+    def _callers(self, namespaces: Container[str] | None) -> list[End]:
+        """Return the Service's waypoint, and the ingress gateways that skip it by a route of *namespaces*."""
         ctx, tables, own = self._ctx, self._tables, self._own
         waypoints = list(waypoint_pods(ctx, tables.ends, tables.exports, own)) if own else []
         if own and waypoints and own.service.ingress_use_waypoint:
             return waypoints
-        ingresses = sorted(tables.ingresses.that_route_to(ctx, self._host))
+        ingresses = sorted(tables.ingresses.that_route_to(ctx, self._host, namespaces))
         return waypoints + [
             tables.ends.of_pods(ctx, to.namespace, to.workload, to.labels) for to in ingresses
         ]
+
+
+def _names_network(rule: TrafficObject, network: str) -> bool:
+    """Return whether a rule has a subset for this *network*, or prefers some network by its name."""
+    selected = {area.network for area in rule.areas if area.network}
+    return network in selected if selected else rule.names_network
+
+
+def _by_place(rule: str, *, allows_last_resort: bool) -> Obstacle:
+    return Obstacle(
+        f"{rule} names a network, or selects only some localities behind its gateway",
+        f"select by {CLUSTER}, or by a locality that covers the whole cluster",
+        allows_last_resort,
+    )

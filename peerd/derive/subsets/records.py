@@ -3,6 +3,7 @@
 from peerd.derive.attachments.label_subsets import LabelSubset
 from peerd.derive.labels import Labels
 from peerd.derive.names.generated_names import mirrored_name
+from peerd.derive.network.openings import Opening
 from peerd.derive.routing.assignment import LoadAssignment, PeerAssignment
 from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.model.address import Locality, Workload
@@ -60,6 +61,7 @@ class PeerMembers(Record, frozen=True):
     addresses: tuple[SubsetAddress, ...] = ()  # all that are reserved for it, also those that rest
     wanted: tuple[str, ...] = ()  # the selectors that need an address
     only_for: tuple[str, ...] = ()  # as in SubsetRoute
+    skipping_routes: tuple[str, ...] = ()  # they skip our waypoint, and so cannot go past the peer's
 
     def of(self, subset: LabelSubset) -> list[Member]:
         """Return the members that belong to *subset*, whether Envoys get them or not."""
@@ -79,6 +81,7 @@ class SubsetAssignment(Record, frozen=True):
     peers: tuple[PeerMembers, ...]
     local: frozenset[LabelSubset]  # those that have a ready local endpoint
     generation: str  # changes with our gateway's Pods, whose connections Envoys must then replace
+    openings: tuple[Opening, ...]  # that callers lack on their way to our gateway
 
 
 def spread_key(key: str, cluster: str, address: SubsetAddress) -> tuple[str, str]:

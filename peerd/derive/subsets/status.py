@@ -7,12 +7,15 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import Backend, TrafficObject
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.network.inbound import FIELD
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.backends import SubsetStatus
 from peerd.derive.subsets.obstacles import routes_to_subsets
 from peerd.derive.subsets.records import Obstacle, PeerMembers, SubsetAssignment
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import INGRESS_USE_WAYPOINT
 from peerd.model.pod_groups import may_share
+from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.subsets import SubsetProblem
 from peerd.model.routing import Effect, Reason
 
@@ -36,7 +39,8 @@ class SubsetStatuses:
         has_service = ctx.get(self._given.inputs.services, name.service) is not None
         cut_off, problems = "", {}
         for route, backend in routes_to_subsets(ctx, self._given, key.partition("/")[2], name):
-            is_owners, cause = name.is_from_owner(route, root), failures[backend.subset]
+            is_owners = name.is_from_owner(route, root)
+            cause = failures[backend.subset] or _why_refused(assignment, subsets[backend.subset], route)
             namespace = route.key.partition("/")[0]
             where = f"Service/{name.service}" if is_owners and has_service else f"Namespace/{namespace}"
             found = list(_warnings(assignment, subsets[backend.subset], where, route, backend))
@@ -46,6 +50,10 @@ class SubsetStatuses:
                 )
                 cut_off = cut_off or (f"{route} leads to {backend}, but {cause}" if is_owners else "")
             problems |= keyed(found, str(backend))
+        owner = f"Service/{name.service}" if has_service else f"Namespace/{name.service.partition('/')[0]}"
+        for opening in assignment.openings:
+            problem = opening.as_problem(NetworkPolicyProblem.NetworkPolicyFailsCalls, owner, FIELD)
+            problems |= keyed([problem], problem.message)
         return SubsetStatus(failures, cut_off, problems)
 
 
@@ -66,6 +74,14 @@ def _why_failing(assignment: SubsetAssignment, subset: LabelSubset) -> str:
             reason = Reason.LEFT_OUT if route.reason is Reason.SERVING else route.reason
             causes.append(f"{peer.cluster} {reason.text}")
     return some_of(causes) or f"no cluster has a ready Pod with {_labels_text(subset)}"
+
+
+def _why_refused(assignment: SubsetAssignment, subset: LabelSubset, route: TrafficObject) -> str:
+    """Return why a peer that serves a subset to our waypoint cannot serve it to this *route*, or ""."""
+    peers = (peer for peer in assignment.peers if str(route) in peer.skipping_routes)
+    clusters = [peer.peer.cluster for peer in peers if any(to.weight for to in peer.of(subset))]
+    cause = f"it skips our waypoint, which alone may choose a version in {some_of(clusters)}"
+    return f"{cause} (see {INGRESS_USE_WAYPOINT})" if clusters else ""
 
 
 def _warnings(

@@ -2,7 +2,7 @@
 
 A service is compared with its last announcement. A change is sent at once if the service is new or removed,
 or if a field other than the capacity has changed. It is also sent at once if the capacity
-rises from 0 or falls by a quarter or more. Each group of Pods is judged in the same way.
+rises from 0 or falls by a quarter or more, or if a group of Pods comes or goes.
 
 Any other change waits until the capacity has been stable for 5 s. The wait ends at the latest 30 s after the
 first delayed change.
@@ -96,9 +96,6 @@ class SteadyExports:
         if announced is None or announced == service:
             return True  # a return to the announced value cancels the delayed change
         if _without_capacity(announced) != _without_capacity(service):
-            return True
-        pairs = zip(announced.groups.groups, service.groups.groups, strict=True)
-        if any(self._is_large(before.healthy, after.healthy) for before, after in pairs):
             return True
         return any(
             self._is_large(count_healthy(before), count_healthy(after))

@@ -57,6 +57,19 @@ class Case:
         rules = (tree["spec"] for tree in self.draft.others[EAST] if tree["spec"].get("host") == self.name)
         return self.caller != ZTUNNEL and any("outlierDetection" in r.get("trafficPolicy", ()) for r in rules)
 
+    @property
+    def subsets(self):
+        """The labels of each subset. istiod applies none to a waypoint's Pods."""
+        rules = (tree["spec"] for tree in self.draft.others[EAST] if tree["spec"].get("host") == self.name)
+        return {subset["name"]: subset["labels"] for rule in rules for subset in rule.get("subsets", ())}
+
+    @property
+    def pod_labels(self):
+        """The labels of the Pods themselves for which the question's subset asks."""
+        return {
+            pair for pair in self.subsets.get(self.question.subset, {}).items() if "topology" not in pair[0]
+        }
+
     def pods(self, site):
         return self.draft.selected(site, self.name)
 
@@ -71,7 +84,8 @@ class Case:
         if not site.is_far:
             return [pod for pod in self.ready(site) if path.address.startswith(f"{pod.address}:")]
         zone = path.details.partition(" ")[0].partition("/")[2]
-        return [pod for pod in self.ready(site) if self.caller == ZTUNNEL or pod.zone == zone]
+        pods = (pod for pod in self.ready(site) if self.pod_labels <= pod.labels.items())
+        return [pod for pod in pods if self.caller == ZTUNNEL or pod.zone == zone]
 
     def identity(self, account):
         return f"spiffe://cluster.local/ns/{self.draft.name}/sa/{account}"
@@ -168,10 +182,17 @@ def _headless(case):
         case.set_aside(lambda path: path.address in safer)
 
 
-@difference("A subset by Pod labels")
+@difference("A subset by Pod labels, where no gateway can choose the Pod")
 def _subsets(case):
-    if case.name != "waypoint":  # istiod applies no subset to a waypoint's Pods
-        case.drop(lambda _site: case.question.subset in {"v1", "stable", "canary"})
+    def is_left_out(site):
+        names_network = any(
+            to.get("topology.istio.io/network") == site.network for to in case.subsets.values()
+        )
+        is_equal = case.has_waypoint(EAST) and all(pod.kind == kinds.AMBIENT for pod in case.ready(site))
+        return case.caller == SIDECAR or names_network or (case.has_waypoint(site) and not is_equal)
+
+    if case.pod_labels:
+        case.drop(lambda site: site.is_far and is_left_out(site))
 
 
 @difference("A subset by network, between sidecars")
@@ -261,6 +282,13 @@ def _zones(case):
     for path in case.expected:
         totals[path.address] += path.weight
     case.expected = [path._replace(weight=totals[path.address]) for path in used(case.expected, case.caller)]
+    if case.pod_labels:  # a version has the zone of its whole peer
+        case.expected, case.actual = ([*map(_without_zone, side)] for side in (case.expected, case.actual))
+
+
+def _without_zone(path):
+    is_far = site_of(path).is_far and path.way == "double-hbone"
+    return path._replace(details=re.sub(r"/\S*", "", path.details, count=1)) if is_far else path
 
 
 @difference("Pods with a sidecar in another network")
@@ -290,18 +318,12 @@ def _nearest(case):
 
 @difference("A peer's zone, with outlier detection")
 def _no_zone(case):
-    def is_far(path):
-        return site_of(path).is_far and path.way == "double-hbone"
-
-    def without_zone(path):
-        return path._replace(details=re.sub(r"/\S*", "", path.details, count=1)) if is_far(path) else path
-
     def by_distance(path):
         place = path.details.partition(" ")[0].split("/")
         return path._replace(priority=(place[0] != EAST.region) + (place != [EAST.region, "a"]))
 
     if case.detects_outliers:
-        case.expected = [*map(without_zone, case.expected)]
+        case.expected = [*map(_without_zone, case.expected)]
         case.actual = [p._replace(details=re.sub(r"//gateway-\w+", "", p.details)) for p in case.actual]
         if "trafficDistribution" not in case.spec(EAST):
             case.expected = [*map(by_distance, case.expected)]

@@ -118,8 +118,7 @@ def argo_subsets(draft, site):
     draft.service(site)
     for subset in subsets:
         draft.pods(site, labels=subset["labels"])
-    if site == EAST:
-        draft.add(site, "DestinationRule", "app", {"host": "app", "subsets": subsets})
+    draft.add(site, "DestinationRule", "app", {"host": "app", "subsets": subsets})
 
 
 def flagger(draft, site):

@@ -16,8 +16,9 @@ from tests.conformance.addon.intended import DIFFERENCES, compare
 from tests.conformance.addon.meshes import PEERS
 from tests.support.builders.drafts import EAST
 from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod, remote_secret
-from tests.support.rigs.bare_istiod.callers import INGRESS, SIDECAR, WAYPOINT, ZTUNNEL, AskedIstiod
+from tests.support.rigs.bare_istiod.callers import INGRESS, SIDECAR, WAYPOINT, ZTUNNEL, AskedIstiod, used
 from tests.support.rigs.drafted import Drafted, Stored
+from tests.support.rigs.subsets import SubsetGateway
 
 PAGE = Path(__file__).parents[3] / "docs/reference/remote-secrets.md"
 SEEDS = range(*map(int, os.environ.get("PEERD_TEST_SEEDS", "0-200").split("-")))
@@ -33,6 +34,7 @@ def test_the_manual_lists_exactly_the_differences_that_may_show():
 def test_callers_get_what_remote_secrets_would_give_them(new_api_server, tmp_path):
     drafts, clusters = meshes.drafts(SEEDS), Drafted(PEERS)
     clusters.show(drafts)
+    gateway = SubsetGateway(clusters.east)
     servers, stored = {}, {}
     for site, trees in clusters.trees.items():
         servers[site] = new_api_server()
@@ -49,9 +51,9 @@ def test_callers_get_what_remote_secrets_would_give_them(new_api_server, tmp_pat
     with ServedMirrors(clusters.east.mirrored) as mirrors:
         stored[EAST].show([*clusters.of_east(), mirrors.secret()])
         with istiod:
-            by_peerd = istiod.settled(drafts)
+            by_peerd = past_our_gateway(gateway, istiod.settled(drafts))
             mirrors.show(dict(spoiled(*item) for item in clusters.east.mirrored.items()))
-            by_mistake = istiod.settled(drafts)
+            by_mistake = past_our_gateway(gateway, istiod.settled(drafts))
 
     unlisted, counts = compare(drafts, by_secrets, by_peerd)
     print(counts)
@@ -63,6 +65,19 @@ def test_callers_get_what_remote_secrets_would_give_them(new_api_server, tmp_pat
         *(("argo-rollouts", caller) for caller in (ZTUNNEL, INGRESS)),
         *(("flagger", caller) for caller in (WAYPOINT, INGRESS)),
     }
+
+
+def past_our_gateway(gateway, answers):
+    """Give each peer's gateway the weights of those addresses for subsets that lead to it."""
+    for question, answer in answers.items():
+        paths = []
+        for path in answer.paths:
+            route = gateway.route(f"{question.host}:{question.port}", path.address)
+            paths.append(path._replace(address=gateway.gateway_of(route)) if route else path)
+        if tuple(paths) != answer.paths:
+            kept = [paths[answer.paths.index(path)] for path in used(answer.paths, question.caller)]
+            answers[question] = answer._replace(paths=tuple(used(kept, ZTUNNEL)))  # that adds equal ones up
+    return answers
 
 
 def spoiled(key, record):

@@ -126,6 +126,7 @@ class StaticEnvoy:
         self.audiences: dict[str, Audience] = {}
         self.bridges: list[GatewayBridge] = []
         self.hop: list[ResourceChange] = []  # the resources of a local hop
+        self.groups: dict[str, str] = {}  # the selector of each endpoint's group, by address
         self.other_pem: tuple[tuple[str, str], ...] = ()
         self._directory = directory
         self._clusters = clusters
@@ -182,7 +183,11 @@ class StaticEnvoy:
         for (authority_, addresses), for_envoys in product(self._clusters.items(), (False, True)):
             places = self._places or (
                 GatewayPlace(
-                    Locality(), tuple(GatewayEndpoint(parse_ip(a) or b"", 15008, 1) for a in addresses)
+                    Locality(),
+                    tuple(
+                        GatewayEndpoint(parse_ip(a) or b"", 15008, 1, self.groups.get(a, ""))
+                        for a in addresses
+                    ),
                 ),
             )
             load = encode_endpoints(GatewayEndpoints("fixed", places))

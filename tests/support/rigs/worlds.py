@@ -97,7 +97,8 @@ PARTS = (
     "gateway_clusters", "gateway_endpoints", "affected", "mirrors", "mirrored",
     "mirror_uses", "gateway_pods", "probed_links", "probed_services", "probed_endpoints",
     "routes", "obstacles", "chosen_flat_exports", "importers",
-    "hop_listeners", "hop_services", "hop_targets", "hop_routes", "hop_replicas", "hop_callers", "hop_relay",
+    "hop_listeners", "hop_services", "hop_targets", "hop_routes",
+    "subset_groups", "subset_routes", "hop_replicas", "hop_callers", "hop_relay",
 )  # fmt: skip
 
 

@@ -6,13 +6,15 @@ from random import Random
 import msgspec
 
 from peerd.gateway.controller import GatewayController
+from peerd.gateway.subset_addresses import REST_SECONDS
 from peerd.kube.base import Response
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.writer import Writer
-from peerd.model.keys import ISSUERS, REPLICAS_LEFT
+from peerd.model.keys import ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.subset_addresses import RemoteGroup
 from tests.simulation.loop import SimClock
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver import kinds
@@ -343,3 +345,29 @@ async def test_the_service_of_the_hop_follows_its_ports_and_goes_with_them():
             await asyncio.sleep(20)
             service = rig.server.objects("Service").get(("edge", "eastwest-hop"))
             assert ports == (service and tuple(port["port"] for port in service["spec"]["ports"]))
+
+
+@virtual
+async def test_addresses_for_subsets_outlast_a_restart_replace_no_pod_and_go_after_their_rest():
+    rig, loop = Rig(), asyncio.get_running_loop()
+
+    async def reserved(*selectors, later=0):
+        rig.again(now=lambda: 1000 + later + loop.time())
+        rig.gateway("istio-system")
+        rig.controller.reserve_addresses(
+            [(RemoteGroup("a/b", "west", to), "istio-system/eastwest") for to in selectors]
+        )
+        async with rig.running():
+            await asyncio.sleep(20)
+        services = (
+            tree for (_, name), tree in sorted(rig.server.objects("Service").items()) if "subset" in name
+        )
+        return [tree["metadata"]["annotations"][SUBSET_RESERVATIONS] for tree in services]
+
+    assert await reserved() == []
+    deployments = dict(rig.server.objects("Deployment"))
+    assert await reserved("v=2") == ['{"a/b":["west","v=2",0]}', "{}", "{}"]
+    assert (await reserved("v=1", "v=2"))[:2] == ['{"a/b":["west","v=2",0]}', '{"a/b":["west","v=1",0]}']
+    assert rig.server.objects("Deployment") == deployments
+    assert len(await reserved()) == 4
+    assert await reserved(later=REST_SECONDS) == []

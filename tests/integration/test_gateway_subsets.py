@@ -1,0 +1,127 @@
+"""A real Envoy leads each address for subsets only to the Pods of its group. It is the peer's gateway too."""
+
+import asyncio
+import time
+from contextlib import AsyncExitStack, asynccontextmanager
+
+from cryptography import x509
+
+from peerd.derive.commit import Commit
+from peerd.gateway.envoy_groups import GROUP_HEADER
+from peerd.gateway.envoy_hop_routes import PORT_HEADER
+from peerd.gateway.envoy_hop_xds import HopResources
+from peerd.gateway.open_tunnels import encode_rules
+from peerd.model.audience import Audience
+from peerd.model.gateway_config import (
+    CHOSEN_CLUSTERS,
+    PAST_WAYPOINT,
+    GatewayCluster,
+    GatewayListener,
+    ListenerKind,
+)
+from peerd.model.hop import HopCallers, HopTarget
+from peerd.model.subset_addresses import FIRST_SUBSET_PORT, SubsetRoute
+from peerd.transport.tls import public_key_sha256
+from tests.support.builders.identities import material
+from tests.support.fakes import hand_made
+from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.gateways import GATEWAY_IDENTITY
+from tests.support.rigs.ports import address_block
+
+OPEN, GUARDED, OURS, THEIRS = NAMES = [f"{name}.shop.svc.cluster.local:80" for name in "abcd"]
+WAYPOINT, INGRESS = (f"spiffe://cluster.local/ns/shop/sa/{name}" for name in ("waypoint", "ingress"))
+PODS = {"v1": "!track,version=v1", "beta": "track=beta,version=v1", "v10": "!track,version=v10", "wp": ""}
+V1, STABLE, GONE, FOR_WAYPOINT, UNUSED = PORTS = range(FIRST_SUBSET_PORT, FIRST_SUBSET_PORT + 5)
+ROUTES = (
+    SubsetRoute(V1, "west", "version=v1"),
+    SubsetRoute(STABLE, "west", PODS["v1"]),
+    SubsetRoute(GONE, "west", "version=v2"),
+    SubsetRoute(FOR_WAYPOINT, "west", "version=v10", (WAYPOINT,)),
+)
+
+
+def _resources(gateway, issuer):
+    listeners = [
+        GatewayListener("istio-system/own", ListenerKind.SUBSETS, gateway.hbone[0], to) for to in PORTS
+    ]
+    commit = Commit(
+        0,
+        hop_listeners=tuple((listener.name, listener) for listener in listeners),
+        hop_targets=(("west", HopTarget((gateway.hbone,), (GATEWAY_IDENTITY,))),),
+        subset_callers=(("", HopCallers("cluster.local", (issuer,), are_named=True)),),
+        subset_routes=tuple((name, ROUTES) for name in NAMES),
+    )
+    return list(HopResources(time, "istio-system", "peerd").changes(commit, ()))
+
+
+@asynccontextmanager
+async def running(folder, admitted=""):
+    """Yield a function that opens some tunnels, and returns the Pods that answer, or a refusal's status."""
+    block = address_block()
+    addresses = {name: f"{block}.{10 + number}" for number, name in enumerate(PODS)}
+    *pods, waypoint = addresses.values()
+    to_pods = OPEN, PAST_WAYPOINT + GUARDED, CHOSEN_CLUSTERS + OURS, CHOSEN_CLUSTERS + THEIRS
+    gateway = StaticEnvoy(folder, dict.fromkeys(to_pods, pods) | {GUARDED: [waypoint]})
+    shown = {caller: material(gateway.ca, caller) for caller in (WAYPOINT, INGRESS)}
+    issuer = public_key_sha256(x509.load_pem_x509_certificates(shown[INGRESS].certificate_chain)[1])
+    gateway.groups = {addresses[name]: selector for name, selector in PODS.items()}
+    gateway.audiences = {OURS: Audience(own_issuer=issuer), THEIRS: Audience(own_issuer="b" * 64)}
+    gateway.hop = _resources(gateway, admitted or issuer)
+
+    async def reached(port, name=OPEN, caller=WAYPOINT, headers=None):
+        if headers is None:
+            headers = {"x-istio-source": "waypoint" if caller == WAYPOINT else "gateway"}
+        call = (gateway.hbone[0], port), shown[caller], name
+        if (status := await hand_made.connect(*call, headers=headers)) != 200:
+            return status
+        async with AsyncExitStack() as stack:
+            tunnels = [
+                await stack.enter_async_context(hand_made.open_tunnel(*call, headers)) for _ in range(6)
+            ]
+            return {(await tunnel.read()).decode() for tunnel in tunnels}
+
+    async with AsyncExitStack() as stack:
+        for name, address in addresses.items():
+
+            def answer(_reader, writer, name=name):
+                stack.callback(writer.close)
+                writer.write(name.encode())
+
+            await stack.enter_async_context(await asyncio.start_server(answer, address, 15008))
+        await stack.enter_async_context(gateway.running())
+        grant = GatewayCluster(
+            PAST_WAYPOINT + GUARDED,
+            "",
+            Audience(own_issuer=issuer),
+            waypoints=(WAYPOINT,),
+            hops=((GATEWAY_IDENTITY, issuer),),
+        )
+        await gateway.load_rules(encode_rules((), None, {}, (), (), past_waypoints=[grant]))
+        yield reached
+    assert "script log" not in gateway.log.read_text()
+
+
+async def test_a_tunnel_reaches_the_pods_of_its_group_or_none(tmp_path):
+    async with running(tmp_path) as reached:
+        assert await reached(V1) == {"v1", "beta"}
+        assert await reached(STABLE) == {"v1"}
+        assert (await reached(GONE), await reached(UNUSED)) == (503, 503)
+        forged = {"x-istio-source": "gateway", GROUP_HEADER: "version=v10", PORT_HEADER: str(FOR_WAYPOINT)}
+        assert await reached(STABLE, headers=forged) == {"v1"}
+        # Without Envoy's header, the gateway takes any Pod and confirms nothing, like one of release 0.8.
+        assert await reached(15008, headers={GROUP_HEADER: "version=v2"}) != 503
+        assert await reached(V1, headers={}) == 503
+
+
+async def test_a_group_opens_no_way_past_a_waypoint_or_export_to(tmp_path):
+    async with running(tmp_path) as reached:
+        assert await reached(STABLE, GUARDED) == {"v1"}
+        assert await reached(STABLE, GUARDED, INGRESS) == 503
+        assert await reached(FOR_WAYPOINT, GUARDED) == {"v10"}
+        assert await reached(FOR_WAYPOINT, GUARDED, INGRESS) == {"wp"}
+        assert (await reached(STABLE, OURS), await reached(STABLE, THEIRS)) == ({"v1"}, 503)
+
+
+async def test_only_callers_of_our_own_ca_may_use_an_address(tmp_path):
+    async with running(tmp_path, admitted="b" * 64) as reached:
+        assert await reached(V1) == 403

@@ -1,0 +1,248 @@
+"""East calls subsets by version, through its waypoint and ingress gateway. The first scenario is short."""
+
+import statistics
+import time
+from collections import Counter
+from contextlib import contextmanager
+
+import pytest
+
+from tests.real import faults, load, sample
+from tests.real.clusters import at_once, until
+from tests.real.joined.game_day.judge import documented_costs
+from tests.real.joined.release_tools import argo_rollouts, rollout
+from tests.real.joined.waypoints import applied_in, waypoints
+from tests.real.load import Way, summary
+from tests.real.pods import named
+from tests.real.with_istiod import shop
+from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, WITH_GLOBAL_NAME, ordinary
+
+APP, HASH = {"app": "reviews"}, "rollouts-pod-template-hash"
+GUARDED, OPEN, DOOR = "reviews", "reviews-open", "door-istio"
+WAYPOINT, INGRESS = "waypoint", "ingress"
+TARGETS = {WAYPOINT: ordinary(GUARDED), INGRESS: DOOR}
+RATE, REQUESTS = 50, 2000
+PUSH = 10  # seconds in which Envoys learn of an edited DestinationRule, on full cores
+
+
+def istio(kind, name, **spec):
+    return named("networking.istio.io/v1", kind, name) | {"spec": spec}
+
+
+def rule(host, **subsets):
+    listed = [{"name": name, "labels": labels} for name, labels in subsets.items()]
+    return istio("DestinationRule", host, host=host, subsets=listed)
+
+
+def rules_to(host, prefix="", **weights):
+    """The header `to` names a subset, as `end-user` does in Istio's task. With `split`, weights decide."""
+
+    def to(subset):
+        return {"destination": {"host": host, "subset": subset}}
+
+    routes = {name: [to(name)] for name in weights} | {
+        "split": [to(n) | {"weight": weights[n]} for n in weights]
+    }
+    return [
+        {"name": prefix + name, "match": [{"headers": {"to": {"exact": prefix + name}}}], "route": route}
+        for name, route in routes.items()
+    ]
+
+
+def servers(cluster, name, labels, replicas, answer):
+    tree = load.deployment(cluster, replicas, pod_rate=100)
+    tree["metadata"]["name"], template = name, tree["spec"]["template"]
+    template["metadata"], tree["spec"]["selector"] = {"labels": APP | labels}, {"matchLabels": APP | labels}
+    template["spec"]["containers"][0]["command"][2] = answer
+    return tree
+
+
+def versions(cluster, **replicas):
+    return [
+        servers(cluster, f"reviews-{to}", {"version": to}, n, cluster.context) for to, n in replicas.items()
+    ]
+
+
+def run(cluster, **replicas):
+    cluster.apply(*(trees := versions(cluster, **replicas)))
+    at_once(cluster.settle, trees)
+
+
+def version_of(call):
+    """A Pod's name is `reviews-<version or hash>-…`."""
+    return call.answer.split()[1].split("-")[1]
+
+
+def sent(caller, target, to, count, rate=RATE):
+    caller.begin([Way("http", f"{target}:80", to)], rate)
+    calls = caller.watch(count / rate)
+    answers = Counter(f"{call.answer.split()[0]} {version_of(call)}" for call in calls if call.answer)
+    print(f"\n{target}, {to}: {dict(answers)}; {summary(calls)}", end="")
+    assert not calls.failed()
+    return calls
+
+
+@pytest.fixture(scope="module")
+def both(team):
+    with waypoints(clusters := (team.east, team.west)):
+        yield clusters
+
+
+@contextmanager
+def bookinfo(east, west):
+    """Only east has the rules of the Service without a waypoint. Yield a caller in east."""
+    subsets, weights = {"v1": {"version": "v1"}, "v2": {"version": "v2"}}, {"v1": 80, "v2": 20}
+    everywhere = [
+        shop.service(GUARDED, WITH_GLOBAL_NAME | BEHIND_WAYPOINT, APP),
+        shop.service(OPEN, WITH_GLOBAL_NAME, APP),
+    ]
+    for host in (ordinary(GUARDED), sample.host(GUARDED)):
+        everywhere += (
+            rule(host, **subsets),
+            istio("VirtualService", host, hosts=[host], http=rules_to(host, **weights)),
+        )
+    server = {"port": {"number": 80, "name": "http", "protocol": "HTTP"}, "hosts": [DOOR]}
+    http = rules_to(ordinary(OPEN), **weights) + rules_to(sample.host(OPEN), "global-", **weights)
+    of_ingress = (
+        istio("Gateway", OPEN, selector={f"{shop.GATEWAY_API}/gateway-name": "door"}, servers=[server]),
+        istio("VirtualService", OPEN, hosts=[DOOR], gateways=[OPEN], http=http),
+        *(rule(host, **subsets) for host in (ordinary(OPEN), sample.host(OPEN))),
+    )
+    with (
+        applied_in((east, west), *everywhere),
+        east.applied(*of_ingress, *versions(east, v1=1, v2=0)),
+        west.applied(*versions(west, v1=2, v2=2)),
+        load.loading(east) as caller,
+    ):
+        run(east, v1=1)
+        run(west, v1=2, v2=2)
+        yield caller
+
+
+def gateway_pods(cluster):
+    return {pod["metadata"]["uid"] for pod in cluster.pods(*cluster.gateways())}
+
+
+def test_a_version_that_only_west_runs_gets_its_requests_by_both_names(both):
+    east, west = both
+    before = gateway_pods(east)
+    with bookinfo(east, west) as caller:
+        for target, to in (
+            *((host, "v2") for host in (*TARGETS.values(), sample.host(GUARDED))),
+            (DOOR, "global-v2"),
+        ):
+            calls = sent(caller, target, to, 40, rate=20)
+            assert ({*map(version_of, calls)}, len(load.by_pod(calls))) == ({"v2"}, 2)
+        calls = sent(caller, TARGETS[WAYPOINT], "v1", 40, rate=20)
+        assert ({*map(version_of, calls)}, calls.answering()) == ({"v1"}, {east.context, west.context})
+    assert gateway_pods(east) == before
+
+
+@pytest.mark.timeout(1200)
+def test_routes_give_the_versions_that_one_cluster_gives(both):
+    east, west = both
+    with bookinfo(east, west) as caller:
+        for in_east in ({"v1": 1, "v2": 0}, {"v1": 1, "v2": 1}, {"v1": 0, "v2": 0}):
+            print(f"\neast runs {in_east}", end="")
+            run(east, **in_east)
+            for target in TARGETS.values():
+                assert {*map(version_of, sent(caller, target, "v2", 100))} == {"v2"}
+                calls = sent(caller, target, "split", REQUESTS)
+                assert Counter(map(version_of, calls))["v2"] / len(calls) == pytest.approx(0.2, abs=0.03)
+                assert len(load.by_pod(calls)) == 4 + sum(in_east.values())
+
+
+def test_a_subset_is_about_as_fast_as_a_service_for_its_version(both):
+    alone = shop.service("reviews-v2", EVERYWHERE | BEHIND_WAYPOINT, APP | {"version": "v2"})
+    seconds = {ordinary(GUARDED): [], ordinary("reviews-v2"): []}
+    with applied_in(both, alone), bookinfo(*both) as caller:
+        for target in [*seconds] * 2:
+            seconds[target] += [call.seconds for call in sent(caller, target, "v2", 250, rate=25)]
+    by_subset, by_service = map(statistics.median, seconds.values())
+    print(
+        f"\nmedian by the subset {1000 * by_subset:.1f} ms, by a Service {1000 * by_service:.1f} ms", end=""
+    )
+    assert by_subset <= 1.2 * by_service
+
+
+def release(cluster, number):
+    """Return a Rollout whose template is the same in all clusters."""
+    routing = {
+        "virtualService": {"name": GUARDED, "routes": ["split"]},
+        "destinationRule": {
+            "name": ordinary(GUARDED),
+            "stableSubsetName": "stable",
+            "canarySubsetName": "canary",
+        },
+    }
+    steps = [{"setWeight": 30}, {"pause": {"duration": PUSH + 5}}]
+    canary = {"trafficRouting": {"istio": routing}, "steps": steps, "scaleDownDelaySeconds": PUSH}
+    return rollout(servers(cluster, GUARDED, {}, 1, f"release-{number}"), canary)
+
+
+class Releases:
+    """Releases, and notes meanwhile which hashes east's subsets have, and which Pods west has."""
+
+    def __init__(self, east, west):
+        self._east, self._west, self._hashes, self.pods_of_west = east, west, [], set()
+
+    def run(self, number, *clusters):
+        for cluster in clusters:
+            cluster.apply(release(cluster, number))
+        until(lambda: self._note() or all(map(self._is_done, clusters)), f"release {number}", 400, pause=2)
+
+    def wrong(self, calls, *subsets):
+        """Return the *calls* whose Pod was in none of east's *subsets* at about that time."""
+
+        def allowed(moment):
+            return {hashes[to] for at, hashes in self._hashes if abs(at - moment) < PUSH for to in subsets}
+
+        return [call for call in calls if call.answer and version_of(call) not in allowed(call.began)]
+
+    def _note(self):
+        subsets = self._east.get("destinationrule", ordinary(GUARDED))["spec"]["subsets"]
+        self._hashes.append((time.monotonic(), {to["name"]: to["labels"].get(HASH) for to in subsets}))
+        self.pods_of_west |= {pod["metadata"]["name"] for pod in self._west.items("pods", "-lapp=reviews")}
+
+    @staticmethod
+    def _is_done(cluster):
+        tree = cluster.get("rollout", GUARDED)
+        status = tree.get("status", {})
+        is_current = status.get("observedGeneration") == str(tree["metadata"]["generation"])
+        return is_current and status.get("phase") == "Healthy" and status.get("replicas") == 1
+
+
+@pytest.mark.timeout(1800)
+def test_argo_rollouts_releases_by_subsets_and_they_leave_a_peer_that_is_cut_off(team, both, tmp_path):
+    (east, west), host, releases = both, ordinary(GUARDED), Releases(*both)
+    objects = (
+        shop.service(GUARDED, EVERYWHERE | BEHIND_WAYPOINT, APP),
+        rule(host, stable=APP, canary=APP),
+        istio("VirtualService", GUARDED, hosts=[host], http=rules_to(host, stable=100, canary=0)),
+    )
+    with (
+        argo_rollouts(both, tmp_path),
+        applied_in(both, *objects, release(east, 0)),
+        load.loading(east) as users,
+        load.loading(east) as pinned,
+    ):
+        releases.run(0, east, west)
+        users.begin([Way("http", f"{host}:80", "split")], 20)
+        pinned.begin([Way("http", f"{host}:80", "stable")], 10)
+        for number, steps in enumerate(([both], [[west], [east]], [[east], [west]]), 1):
+            began = time.monotonic()
+            for clusters in steps:
+                releases.run(number, *clusters)
+            ended = time.monotonic()
+            split, stable = users.since(began), pinned.calls(began).between(began, ended)
+            in_west = sum(count for pod, count in load.by_pod(split).items() if pod in releases.pods_of_west)
+            print(f"\n{steps}: {summary(split)}; {in_west} in west; to stable: {summary(stable)}", end="")
+            assert releases.wrong(split, "stable", "canary") + releases.wrong(stable, "stable") == []
+            assert len(split.failed() + stable.failed()) <= len(split + stable) / 500
+            assert in_west
+        promised = documented_costs()["a peer's packets vanish"].direct
+        with faults.cut_off(west, faults.VANISH, [east, team.north]) as fault:
+            time.sleep(promised + 10)
+            failed = users.since(fault.began).failed()
+        print(f"\nthe last failure began {failed[-1].began - fault.complete:.1f} s after the cut", end="")
+        assert not failed.between(fault.complete + promised)

@@ -1,0 +1,367 @@
+"""A subset by Pod labels has the matching Pods of all clusters, and no others."""
+
+from collections import Counter
+
+import pytest
+
+from peerd.limits import SUBSET_GROUPS, SUBSET_LABELS
+from peerd.model.address import Locality, ip_text
+from peerd.model.changes import PortOverrideChange, ProbeChange
+from peerd.model.gateway_config import PAST_WAYPOINT
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.mirror import MirrorPod, PortOverride
+from peerd.model.mode import RunMode
+from peerd.model.pod_groups import NO_GROUPS, wider_selectors
+from peerd.model.routing import Probed, ProbedAddress
+from tests.support.builders import kube_objects
+from tests.support.builders.attached import SERVER, attached, labelled
+from tests.support.builders.drafts import running_gateway
+from tests.support.oracles.beside import objects
+from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.rigs import two_waypoints
+from tests.support.rigs.addon import (
+    BY_RULE,
+    ORDINARY,
+    Addon,
+    for_envoys,
+    for_ztunnels,
+    mirrors,
+    of_users,
+    ours,
+)
+from tests.support.rigs.clusters import gone, put_all
+from tests.support.rigs.routing import ADDRESSES, FAILING, HOST, SERVICE, change, notes
+from tests.support.rigs.subsets import SubsetGateway
+from tests.support.rigs.two_waypoints import conditions
+from tests.support.rigs.worlds import finish
+
+CLUSTERS = "east", "west", "north"
+VERSIONS = {"v1": {"version": "v1"}, "v2": {"version": "v2"}}
+DISTRIBUTION = "networking.istio.io/traffic-distribution"
+everywhere = pytest.mark.parametrize("flat", [False, True], ids=["gateways", "flat"])
+by_both_names = pytest.mark.parametrize("host", [ORDINARY, HOST], ids=["ordinary", "global"])
+
+
+def pod(cluster, version, number, labels=None, **options):
+    """Its address tells its cluster and version."""
+    address = f"10.{CLUSTERS.index(cluster) + 1}.{version[1:]}.{number + 1}"
+    tree = kube_objects.pod(f"{version}-{number}", "reviews", address, node="", **options)
+    return labelled(tree, {"version": version} | (labels or {}))
+
+
+def pods(cluster, versions):
+    return put_all(*(pod(cluster, version, number) for number, version in enumerate(versions.split())))
+
+
+def rule(subsets=VERSIONS, host=ORDINARY, namespace="shop", **more):
+    listed = [{"name": name, "labels": labels, **more} for name, labels in subsets.items()]
+    return attached("DestinationRule", namespace=namespace, host=host, subsets=listed)
+
+
+def route(host=ORDINARY, namespace="shop", gateway="public", **weights):
+    backends = [{"destination": {"host": host, "subset": to}, "weight": n} for to, n in weights.items()]
+    return attached(
+        "VirtualService", gateway, namespace, hosts=[host], gateways=[gateway], http=[{"route": backends}]
+    )
+
+
+class Versions(Addon):
+    """Each cluster has a Pod for each word of its argument. Only east has the rule and an ingress's route."""
+
+    def __init__(
+        self, east, west, north="", *, host=ORDINARY, annotations=None, mode=RunMode.ADDON, **options
+    ):
+        labels = BY_RULE | ({} if host == ORDINARY else {"solo.io/service-scope": "global"})
+        super().__init__(
+            ours(labels, annotations=annotations or {}),
+            *pods("east", east),
+            *put_all(rule(host=host), route(host, v1=90, v2=10)),
+            objects=lambda name: [ours(labels), *pods(name, west if name == "west" else north)],
+            of_peers={"mode": mode, "only_asked_names": True},
+            only_asked_names=True,
+            **options,
+        )
+        self.host, self.gateway = host, SubsetGateway(self.east)
+
+    def endpoints(self, **labels):
+        envoys = Envoys([*of_users(self.east).values(), *objects(self.east.generated)], mirrors(self.east))
+        records = for_ztunnels(self.east)
+        return envoys.preferred(records, records[f"shop/{self.host}"], 80, Locality(), labels)
+
+    def reached(self, **labels):
+        """Follow the requests of a subset through both gateways. Return the per cent of each kind of Pod."""
+        endpoints, shares = self.endpoints(**labels), Counter()
+        for address, weight in endpoints.items():
+            behind = self._behind(address)
+            for _, cluster, version, _ in (ip.split(".") for ip in behind):
+                shares[f"{CLUSTERS[int(cluster) - 1]} v{version}"] += weight / len(behind)
+            shares["refused"] += 0 if behind else weight
+        return {to: round(100 * share / sum(endpoints.values())) for to, share in shares.items() if share}
+
+    def _behind(self, address):
+        way = self.gateway.route(f"{self.host}:80", address)
+        ip = (self.gateway.gateway_of(way) if way else address).partition(":")[0]
+        peer = next((self.peers[name] for name in self.peers if ADDRESSES[name] == ip), None)
+        if peer is None:
+            return [ip]
+        places = peer.gateway_endpoints[peer.gateway_clusters[f"{self.host}:80"].endpoints].places
+        every = (endpoint for place in places for endpoint in place.endpoints)
+        return [ip_text(to.address) for to in every if not way or way.selector in wider_selectors(to.group)]
+
+
+def said(cluster):
+    return {each.code: each.message for each in cluster.diagnostics.values() if "Subset" in each.code}
+
+
+@everywhere
+def test_each_subset_and_the_whole_service_share_requests_by_their_pods(flat):
+    mesh = Versions("v1", "v1 v1 v2", "v1 v2 v2 v2 v3 v3", flat=flat)
+    assert mesh.reached(version="v1") == {"east v1": 25, "west v1": 50, "north v1": 25}
+    assert mesh.reached(version="v2") == {"west v2": 25, "north v2": 75}
+    whole = {"east v1": 10, "west v1": 20, "west v2": 10, "north v1": 10, "north v2": 30, "north v3": 20}
+    assert mesh.reached() == whole
+    assert mesh.percent() == {"east": 10, "west": 30, "north": 60}
+    assert (said(mesh.east), conditions(mesh.east)["Routed"].status) == ({}, "True")
+
+
+@everywhere
+@by_both_names
+def test_without_local_pods_subsets_go_to_the_healthy_peers(flat, host):
+    mesh = Versions("", "v1 v1 v1 v2", "v1", host=host, flat=flat)
+    assert mesh.reached(version="v1") == {"west v1": 75, "north v1": 25}
+    assert mesh.reached() == {"west v1": 60, "west v2": 20, "north v1": 20}
+    mesh.probed("west", FAILING)
+    assert (mesh.reached(version="v1"), mesh.reached(version="v2")) == ({"north v1": 100}, {})
+    assert "west does not answer probes" in said(mesh.east)["SubsetHasNoEndpoint"]
+    assert conditions(mesh.east)["Routed"].status == "False"
+
+
+@everywhere
+@by_both_names
+@pytest.mark.parametrize("annotations", [{DISTRIBUTION: "PreferClose"}, notes(failover="west")], ids=str)
+def test_a_peer_that_stands_by_gets_only_the_subset_without_a_local_pod(flat, host, annotations):
+    mesh = Versions("v1", "v1 v2", host=host, annotations=annotations, flat=flat)
+    assert mesh.reached(version="v2") == {"west v2": 100}
+    if not (flat and DISTRIBUTION in annotations):  # without zones, all Pods of one network are close
+        assert mesh.reached(version="v1") == {"east v1": 100}
+        assert mesh.percent(host) == {"east": 100}
+
+
+def test_a_subset_follows_the_order_of_failover_and_uses_a_drained_peer_last():
+    mesh = Versions("v1", "v2", "v2", annotations=notes(failover="north,west"))
+    assert mesh.reached(version="v2") == {"north v2": 100}
+    mesh.link("north", ADDRESSES["north"], annotations={"solo.io/draining-weight": "100"})
+    assert mesh.reached(version="v2") == {"west v2": 100}
+    mesh.probed("west", FAILING)
+    assert mesh.reached(version="v2") == {"north v2": 100}
+
+
+def test_weights_hold_within_a_subset():
+    mesh = Versions("v1 v2", "v1 v2", annotations=notes(weights="east=25,west=75"))
+    assert mesh.reached(version="v2") == {"east v2": 25, "west v2": 75}
+
+
+def test_requests_spread_over_the_pods_of_a_group():
+    mesh = Versions("v1", "v1 v1 v2 v2 v2 v2")
+    mesh.east.apply([PortOverrideChange(PortOverride())])
+    assert [len(mesh.endpoints(version=version)) for version in VERSIONS] == [1 + 2, 4 + 2]
+    assert mesh.reached(version="v1") == {"east v1": 33, "west v1": 67}
+
+
+def test_a_new_version_gets_no_request_of_the_one_that_it_replaces():
+    mesh = Versions("", "v1")
+    old = mesh.endpoints(version="v1")
+    mesh.peers["west"].apply([gone("Pod", "shop", "v1-0"), *pods("west", "v2")])
+    assert mesh.reached(version="v1") == {"refused": 100}, "east does not know yet"
+    change(mesh, "west")
+    assert (mesh.reached(version="v1"), mesh.reached()) == ({}, {"west v2": 100})
+    mesh.gateway.reserve()
+    assert mesh.reached(version="v2") == {"west v2": 100}
+    assert mesh.endpoints(version="v2").keys().isdisjoint(old)
+
+
+def test_a_subset_keeps_its_peer_while_both_clusters_add_a_key():
+    mesh, finer = Versions("", "v1 v2"), put_all(rule(VERSIONS | {"beta": {"track": "beta"}}))
+    change(mesh, "west", *put_all(pod("west", "v2", 1, {"track": "beta"})))
+    for step in (lambda: change(mesh, "west", *finer), lambda: mesh.east.apply(finer), mesh.gateway.reserve):
+        step()
+        assert mesh.reached(version="v2") == {"west v2": 100}
+    assert mesh.reached(track="beta") == {"west v2": 100}
+
+
+@everywhere
+@by_both_names
+def test_no_selector_finds_a_peers_pod_by_the_labels_of_a_subset(flat, host):
+    mesh, labels = Versions("", "v1", host=host, flat=flat), {"app": "reviews", "version": "v1"}
+    change(mesh, "west", *put_all(rule({"v1": labels}, host)))
+    mesh.east.apply(put_all(rule({"v1": labels}, host)))
+    mesh.gateway.reserve()
+    assert mesh.reached(**labels) == {"west v1": 100}
+    ready = [to for to in mesh.east.mirrored.values() if isinstance(to, MirrorPod) and to.addresses]
+    entries = [to for key, to in mesh.east.generated.items() if key.startswith("WorkloadEntry/")]
+    assert not [to for to in (*ready, *entries) if labels.keys() & dict(to.labels)]
+
+
+def test_only_version_and_the_harmless_keys_of_the_owners_subsets_leave_a_cluster():
+    mesh, labels = Versions("", "", flat=True), {"track": "a", "team": "b", "istio.io/use-waypoint": "none"}
+    own = rule({"a": {"track": "a", "istio.io/use-waypoint": "none"}})
+    change(mesh, "west", *put_all(pod("west", "v1", 0, labels), own, rule({"b": labels}, namespace="other")))
+    west = mesh.peers["west"]
+    sent = *west.exports["shop/reviews"].groups.groups, *west.flat_exports.values()
+    assert [each.labels for each in sent] == [(("track", "a"), ("version", "v1"))] * 2
+    assert mesh.peers["north"].exports["shop/reviews"].groups == NO_GROUPS
+
+
+def test_without_the_owners_rule_proxies_get_nothing_new():
+    mesh = Versions("v1", "v1 v2")
+    mesh.east.apply([gone("DestinationRule", "shop", "rule"), *put_all(rule(namespace="other"))])
+    assert for_envoys(mesh.east, ORDINARY) == {f"{ADDRESSES['west']}:15008": 2}
+    assert (mesh.east.subset_groups, mesh.east.subset_routes) == ({}, {})
+
+
+def test_another_teams_route_does_not_wake_a_standby():
+    mesh = Versions("v1", "v2", annotations=notes(failover="west"))
+    mesh.east.apply(put_all(route(v1=100, v2=0), route(namespace="other", v2=100)))
+    assert mesh.reached() == {"east v1": 100}
+    assert mesh.east.codes("Namespace/other") == ["SubsetHasNoEndpoint"]
+
+
+def test_sidecars_get_no_address_of_our_gateway():
+    assert for_envoys(Versions("", "v1 v2").east, ORDINARY, sidecar=True) == {}
+
+
+@everywhere
+@pytest.mark.provokes("SubsetLacksPeer", "SubsetHasNoEndpoint")
+def test_a_peer_that_announces_no_groups_is_left_out(flat):
+    mesh = Versions("v1", "v1 v2", mode=RunMode.STANDALONE, flat=flat)
+    assert (mesh.reached(version="v1"), mesh.reached(version="v2")) == ({"east v1": 100}, {})
+    assert "does not announce its Pods' label version" in said(mesh.east)["SubsetLacksPeer"]
+    assert "subset v2" in conditions(mesh.east)["Routed"].message
+
+
+@pytest.mark.provokes("SubsetOnlyHere")
+@pytest.mark.parametrize(("west", "codes"), [("v2", ["SubsetOnlyHere"]), ("v1", [])])
+def test_a_main_version_that_no_peer_runs_is_reported_but_a_canary_is_not(west, codes):
+    assert Versions("v1 v2", west).east.codes(SERVICE) == codes
+
+
+NO_EGRESS = attached("NetworkPolicy", "closed", "istio-system", podSelector={}, policyTypes=["Egress"])
+SILENT = Probed(tuple(ProbedAddress(f"10.97.255.{number}:15008", FAILING) for number in (1, 2)))
+
+
+@pytest.mark.parametrize(
+    ("changes", "cause"),
+    [
+        (put_all(*running_gateway(ready=False)), "is not ready"),
+        ([ProbeChange(ObjectKey("istio-system", "eastwest"), SILENT)], "does not answer probes"),
+        ([gone("Gateway", "istio-system", "eastwest")], "has no east-west gateway"),
+        (put_all(NO_EGRESS), "NetworkPolicy istio-system/closed"),
+    ],
+)
+def test_without_a_way_through_our_gateway_subsets_stay_here_and_other_requests_go_directly(changes, cause):
+    mesh = Versions("v1", "v1 v2")
+    mesh.east.apply(changes)
+    assert (mesh.reached(version="v1"), mesh.reached(version="v2")) == ({"east v1": 100}, {})
+    assert for_envoys(mesh.east, ORDINARY) == {f"{ADDRESSES['west']}:15008": 2}
+    assert cause in said(mesh.east)["SubsetLacksPeer"]
+
+
+def test_a_subset_with_sticky_sessions_leaves_only_without_a_local_pod():
+    mesh = Versions("v1", "v1 v2")
+    mesh.east.apply(put_all(rule(trafficPolicy={"loadBalancer": {"consistentHash": {"useSourceIp": True}}})))
+    assert (mesh.reached(version="v1"), mesh.reached(version="v2")) == ({"east v1": 100}, {"west v2": 100})
+
+
+@pytest.mark.provokes("TooManyPodGroups")
+def test_over_the_limits_the_groups_of_subsets_come_first():
+    mesh = Versions("", " ".join(f"v{number}" for number in range(10, 11 + SUBSET_GROUPS.value)) + " v2")
+    many = {f"key-{number}": "a" for number in range(SUBSET_LABELS.value)}
+    change(mesh, "west", *put_all(rule(VERSIONS | {"many": many})))
+    mesh.gateway.reserve()
+    announced = mesh.peers["west"].exports["shop/reviews"].groups
+    assert (len(announced.keys), len(announced.groups)) == (SUBSET_LABELS.value, SUBSET_GROUPS.value)
+    assert mesh.reached(version="v2") == {"west v2": 100}
+    assert "TooManyPodGroups" in mesh.peers["west"].codes(SERVICE)
+
+
+@pytest.mark.parametrize(("labels", "renews"), [({"version": "v2"}, True), ({"team": "a"}, False)])
+def test_peers_renew_their_connections_when_a_pod_changes_its_group(labels, renews):
+    west = Versions("", "v1 v1").peers["west"].world
+    west.apply(put_all(pod("west", "v1", 0, labels)))
+    assert bool(finish(west).renewals) == renews
+
+
+def behind_waypoints(*of_east, of_west=()):
+    """East has no ready Pod, and west has one of v1. Return east, and the routes of east's endpoints."""
+    both = rule(), route(gateway="mesh", v1=100)
+    server = labelled(SERVER, VERSIONS["v1"])
+    east, west = two_waypoints.linked([*both, two_waypoints.UNREADY, *of_east], [*both, server, *of_west])
+    gateway = SubsetGateway(east)
+    two_waypoints.settle(east, west)
+    return east, west, [gateway.route(f"{ORDINARY}:80", to) for to in for_envoys(east, ORDINARY)]
+
+
+def test_only_our_waypoint_asks_for_a_group_behind_the_peers_waypoint():
+    east, west, (way,) = behind_waypoints()
+    assert (way.selector, way.only_for, said(east)) == (
+        "version=v1",
+        ("spiffe://cluster.local/ns/shop/sa/wp",),
+        {},
+    )
+    groups = {name: to.places[0].endpoints[0].group for name, to in west.gateway_endpoints.items()}
+    assert groups == {"shop/reviews:80": "", f"{PAST_WAYPOINT}shop/reviews:80": "version=v1"}
+
+
+def test_an_ingress_that_calls_a_subset_cannot_enter_the_peers_waypoint():
+    east, _, ways = behind_waypoints(route(v1=100))
+    assert [way.only_for for way in ways if way] == [()]
+    assert "skips our waypoint" in said(east)["SubsetHasNoEndpoint"]
+
+
+def test_without_a_grant_a_peer_with_a_waypoint_is_left_out():
+    east, _, ways = behind_waypoints(of_west=[two_waypoints.DENY])
+    assert ways == [None]
+    assert "would choose the version again" in said(east)["SubsetHasNoEndpoint"]
+
+
+def test_another_teams_ingress_route_moves_no_request_and_is_reported_there():
+    east, _, (way,) = behind_waypoints(labelled(SERVER, VERSIONS["v1"]), route(namespace="other", v1=100))
+    assert (way.selector, way.only_for) == ("version=v1", ())
+    assert (east.codes("Namespace/other"), conditions(east)["Routed"].status) == (
+        ["SubsetHasNoEndpoint"],
+        "True",
+    )
+
+
+@pytest.mark.parametrize("team", ["shop", "other"])
+def test_an_ingress_route_to_the_whole_service_is_never_refused(team):
+    _, _, (way,) = behind_waypoints(route(gateway="plain", **{"": 100}), route(namespace=team, v1=100))
+    assert way is None if team == "shop" else way.only_for
+
+
+@pytest.mark.parametrize(
+    ("team", "code"), [("shop", "SubsetLacksPeer"), ("other", "NetworkPolicyFailsCalls")]
+)
+def test_only_the_closed_egress_of_the_owners_ingress_keeps_subsets_here(team, code):
+    mesh, only_hbone = Versions("v1 v2", "v1"), [{"ports": [{"port": 15008}]}]
+    door = kube_objects.pod(
+        "door", "door", "10.1.9.1", namespace=team, ambient=False, ports={"http-envoy-prom": 15090}
+    )
+    mesh.east.apply(
+        put_all(
+            labelled(door, {"gateway.networking.k8s.io/gateway-name": "door"}),
+            attached("Gateway", "door", team, gatewayClassName="istio", listeners=[]),
+            attached(
+                "HTTPRoute",
+                "door",
+                team,
+                parentRefs=[{"name": "door"}],
+                rules=[{"backendRefs": [{"name": "reviews", "namespace": "shop", "port": 80}]}],
+            ),
+            attached(
+                "NetworkPolicy", "closed", team, podSelector={}, policyTypes=["Egress"], egress=only_hbone
+            ),
+        )
+    )
+    assert ("west v1" in mesh.reached(version="v1")) == (team == "other")
+    assert code in mesh.east.codes(SERVICE)
