@@ -359,6 +359,17 @@ hop-callers:
 hop-waypoints:
   - tests/integration/test_hop_of_waypoints.py::test_only_a_known_hop_can_name_a_waypoint_and_only_its_real_caller
   - tests/unit/derive/test_peer_waypoints.py::test_the_hop_leads_no_ztunnel_past_our_policies
+subset-narrows:
+  - tests/integration/test_gateway_subsets.py::test_a_group_opens_no_way_past_a_waypoint_or_export_to
+  - tests/integration/test_gateway_subsets.py::test_only_callers_of_our_own_ca_may_use_an_address
+subset-labels:
+  - tests/unit/derive/test_subsets.py::test_only_version_and_the_harmless_keys_of_the_owners_subsets_leave_a_cluster
+subset-peer-labels:
+  - tests/unit/peering/test_pod_groups.py::test_a_peers_label_that_is_invalid_or_configures_istio_is_dropped
+  - tests/unit/derive/test_subsets.py::test_no_selector_finds_a_peers_pod_by_the_labels_of_a_subset
+subset-tenants:
+  - tests/conformance/side_effects/test_with_subsets.py::test_another_teams_edit_moves_no_request
+  - tests/unit/gateway/test_subset_addresses.py::test_one_peer_cannot_take_all_addresses_of_a_service
 hop-old-key:
   - tests/unit/derive/test_hop.py::test_the_hop_admits_the_recent_keys_of_our_ca
   - tests/unit/gateway/test_controller.py::test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_restarts
@@ -520,5 +531,6 @@ gateway-flood: says what is not protected
 connection-count: says what is not protected
 plain-http: says what is not protected
 any-issuer: says what is not protected
+subset-claims: says what is not protected
 key-in-memory: says what is not protected
 self-made-root: says what is not protected

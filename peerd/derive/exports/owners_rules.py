@@ -80,7 +80,9 @@ class OwnersRules:
         told = peer.service.protection
         missed = rules.missed_by(told)
         if not missed:
-            return peer.service.has_own_pods or rules.are_all_in(told) or self._may_refuse_waypoint()
+            # A peer without Pods has keys only for subsets by labels. Our waypoint would undo its choice.
+            chooses = peer.service.has_own_pods or bool(peer.service.groups.keys)
+            return chooses or rules.are_all_in(told) or self._may_refuse_waypoint()
         if in_window:
             return True
         if told.spreads and not told.traffic_digests and not any(each.is_sticky for each in missed):

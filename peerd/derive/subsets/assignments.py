@@ -137,7 +137,8 @@ class SubsetAssignments:
     ) -> PeerMembers:
         """Return a member for each group of a peer's Pods that our subsets can tell apart."""
         announced, of_peer = peer.facts.imported.service.groups, _worst(*judge.of_peer(peer))
-        keys = set(announced.keys).intersection(label_keys(name.subsets))
+        subsets = (subset for subset in name.subsets if subset.area.cluster in {"", peer.cluster})
+        keys = set(announced.keys).intersection(label_keys(subsets))
         reserved = ctx.find(self.addresses.reserved, (name.service, peer.link))
         addresses = {address.selector: address for address in reversed(reserved)}
         groups, wanted = defaultdict[str, list[PodGroup]](list), set()

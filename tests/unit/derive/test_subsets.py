@@ -226,6 +226,13 @@ def test_another_teams_route_does_not_wake_a_standby():
     assert mesh.east.codes("Namespace/other") == ["SubsetHasNoEndpoint"]
 
 
+@by_both_names
+def test_subsets_with_our_clusters_id_stay_here(host):
+    mesh, pinned = Versions("", "v1", host=host), VERSIONS["v1"] | {"topology.istio.io/cluster": "east"}
+    mesh.east.apply(put_all(rule({"v1": pinned}, host)))
+    assert (mesh.reached(**pinned), [*mesh.endpoints()]) == ({}, [f"{ADDRESSES['west']}:15008"])
+
+
 def test_sidecars_get_no_address_of_our_gateway():
     assert for_envoys(Versions("", "v1 v2").east, ORDINARY, sidecar=True) == {}
 
@@ -316,6 +323,13 @@ def test_an_ingress_that_calls_a_subset_cannot_enter_the_peers_waypoint():
     east, _, ways = behind_waypoints(route(v1=100))
     assert [way.only_for for way in ways if way] == [()]
     assert "skips our waypoint" in said(east)["SubsetHasNoEndpoint"]
+
+
+def test_a_fail_over_keeps_its_subset_while_the_peer_releases():
+    _, _, (way,) = behind_waypoints(
+        route(gateway="mesh", v1=100, v2=0), of_west=[route(gateway="mesh", v1=70, v2=30)]
+    )
+    assert way.selector == "version=v1"
 
 
 def test_without_a_grant_a_peer_with_a_waypoint_is_left_out():
