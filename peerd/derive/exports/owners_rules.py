@@ -106,7 +106,7 @@ class OwnersRules:
             theirs = ctx.get(names.imports, (peer.origin.peer, backend))
             parents = theirs.service.protection.route_parents if theirs else ()
             is_routed = service_digest(str(self._info.object)) in {each.service for each in parents}
-            if is_routed and ctx.get(names.scoped, backend):
+            if is_routed and ctx.get(names.scoped, backend) is not None:
                 return routes
         return []
 
