@@ -9,8 +9,10 @@ from peerd.model.private_networks import PrivateNetwork
 from peerd.transport.pipes import HboneError, SocketPipe, TlsPipe
 from peerd.transport.tls import client_context
 from peerd.transport.tunnels import Http2
+from tests.conformance.denials.judge import NOT_SENT
 from tests.conformance.denials.policies import CALLERS, PROXIES, key_set
 from tests.conformance.denials.proxies import REFUSED_BY
+from tests.conformance.denials.surroundings import OWN_GATEWAY
 from tests.support.builders.identities import material
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Ztunnel
 from tests.support.waiting import PATIENCE
@@ -54,11 +56,18 @@ class Callers:
 
     async def send(self, question, number):
         """Return the status, or 0 if no answer came, and the cluster whose Envoy gave it."""
-        host, port, by_ingress, request = question
+        host, port, by_ingress, request, via = question
+        called, is_local = (host, True) if via == OWN_GATEWAY else (via or host, False)
+        if via and not self._has_way(called, is_local=is_local):
+            return NOT_SENT, ""
         answer, who = b"", request.caller
         async with asyncio.timeout(PATIENCE):
             with suppress(HboneError, RefusedError, ConnectionResetError):
-                pipe = await (_dial(who, self._ingress) if by_ingress else self._tunnel(who, host, port))
+                pipe = await (
+                    _dial(who, self._ingress)
+                    if by_ingress
+                    else self._tunnel(who, called, port, is_local=is_local)
+                )
                 try:
                     await pipe.write(request.text(host, port, number))
                     while b"\r\n\r\n" not in answer and (data := await pipe.read()):
@@ -79,19 +88,25 @@ class Callers:
         for connection in reversed(self._connections.values()):
             await connection.close()
 
-    async def _tunnel(self, who, host, port):
+    def _has_way(self, host, *, is_local):
+        """Return whether *host* exists here. If *is_local*, it must lead through our own gateway."""
+        with suppress(RefusedError):
+            return any(_is_local(to) == is_local for to in self._ztunnel.request(self._client, host, 80))
+        return False
+
+    async def _tunnel(self, who, host, port, *, is_local):
         ztunnel, client = self._ztunnel, self._client
         target = max(
             ztunnel.request(client, host, port),
             key=lambda to: (
                 to.path == DOUBLE_HBONE,
-                not to.workload.network.startswith(PrivateNetwork.LOCAL),
+                _is_local(to) == is_local,
                 to.workload.cluster_id,
             ),
         )
         if target.problem:
             raise RefusedError(target.problem)
-        key, is_remote = (who, host, port), target.path == DOUBLE_HBONE
+        key, is_remote = (who, host, port, is_local), target.path == DOUBLE_HBONE
         if is_remote:
             address, authority = min(ztunnel.entrances(client, target.workload)), target.authority
         else:  # on its own network, a ztunnel asks for an address
@@ -102,7 +117,8 @@ class Callers:
         if is_remote:
             outer, key = self._connections[key], (*key, "inner")
             if key not in self._connections:
-                self._connections[key] = await self._secure(who, await outer.connect(authority, {}))
+                baggage = {"baggage": f"k8s.namespace.name={who},k8s.pod.name={who}"}
+                self._connections[key] = await self._secure(who, await outer.connect(authority, baggage))
         return await self._connections[key].connect(authority, {})
 
     async def _secure(self, who, pipe):
@@ -111,6 +127,10 @@ class Callers:
         connection = Http2(tls, client=True)
         await connection.begin()
         return connection
+
+
+def _is_local(target):
+    return target.workload.network.startswith(PrivateNetwork.LOCAL)
 
 
 async def _dial(who, address):

@@ -1,7 +1,10 @@
 """What the peerds of both clusters make of a batch."""
 
 import json
+from types import SimpleNamespace
 
+from peerd.model.changes import TrustChange
+from peerd.model.federation import Trust
 from peerd.model.generated import SECOND_PREFIX
 from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, service_payload
@@ -9,11 +12,21 @@ from peerd.xds.core.address import address_payload, decode_address
 from tests.support.builders.audiences import key_of
 from tests.support.builders.drafts import EAST, running_gateway
 from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.link_kinds import (
+    OWNERS_CA,
+    PINNED,
+    exports_for,
+    link_name,
+    links_of_kind,
+    pods_for,
+)
 from tests.support.oracles.beside import manifests, objects
 from tests.support.oracles.istiod_model.envoys import remote_endpoints
 from tests.support.rigs.addon import istiods_of, mirrors, of_users
 from tests.support.rigs.clusters import AMBIENT_PROFILE, Cluster, config_map, eastwest_gateway, put
 from tests.support.rigs.gateways import ACCOUNT
+
+_ONLY_FOR_PEERD = {"ServiceExport", "NetworkPolicy"}
 
 
 class Derived:
@@ -21,14 +34,20 @@ class Derived:
 
     def __init__(self, batch, issuer_of=key_of):
         self._trees, self.clusters = {}, {}
+        kinds = {"east": PINNED, "west": batch.around.link}
+        issuers = {name: issuer_of("west" if batch.around.link == OWNERS_CA else name) for name in kinds}
         for site, peer in (batch.sites, batch.sites[::-1]):
             notes = {
-                "peering.peerd.io/issuer-sha256": issuer_of(peer.name),
+                "peering.peerd.io/issuer-sha256": issuers[peer.name],
                 "gateway.istio.io/service-account": ACCOUNT,
             }
-            self._trees[site] = trees = [*batch.trees(site), peer.link(annotations=notes)]
+            self._trees[site] = trees = [
+                *batch.trees(site),
+                *links_of_kind(kinds[site.name], peer.link(annotations=notes)),
+            ]
             changes = [
                 *(put(tree["kind"], tree) for tree in running_gateway() if site == EAST),
+                TrustChange(Trust(), issuers[site.name]),
                 istiods_of((1, 31, 0)),
                 config_map(json.dumps(AMBIENT_PROFILE | batch.mesh[site])),
                 eastwest_gateway(site.gateway),
@@ -37,11 +56,18 @@ class Derived:
             self.clusters[site] = Cluster(site.name, changes, mode=RunMode.ADDON, only_asked_names=True)
         self.east, self.west = self.clusters.values()
         for cluster, peer in [(self.east, self.west), (self.west, self.east)] * 2:
-            for name, export in peer.exports.items():
-                peer.exports[name] = decode_federated_service(service_payload(export))
-            for uid, pod in peer.segment_flat_exports.items():
-                peer.segment_flat_exports[uid] = decode_address(address_payload(pod))
-            cluster.pull(peer.info.cluster, peer)
+            sent = exports_for(cluster.info.cluster, peer)
+            told = SimpleNamespace(
+                info=peer.info,
+                exports={
+                    name: decode_federated_service(service_payload(each)) for name, each in sent.items()
+                },
+                segment_flat_exports={
+                    uid: decode_address(address_payload(pod))
+                    for uid, pod in pods_for(cluster.info.cluster, peer).items()
+                },
+            )
+            cluster.pull(link_name(kinds[cluster.info.cluster], peer.info.cluster), told)
 
     def trees(self, site):
         """Return the objects of users, and those that peerd would write."""
@@ -50,7 +76,7 @@ class Derived:
         for number, entry in enumerate((tree for tree in written if tree["kind"] == "ServiceEntry"), 1):
             if not entry["metadata"]["name"].startswith(SECOND_PREFIX):
                 entry["spec"]["addresses"] = [f"240.240.{site.number}.{number}"]
-        return [*self._trees[site], *written]
+        return [tree for tree in (*self._trees[site], *written) if tree["kind"] not in _ONLY_FOR_PEERD]
 
     def problems(self, setup):
         """Return the codes that each Service of a set-up reports, in either cluster."""

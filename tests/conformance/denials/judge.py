@@ -3,10 +3,12 @@
 from typing import NamedTuple
 
 from tests.conformance.denials.setups import Batch, Question, Setup
+from tests.conformance.denials.surroundings import OWN_GATEWAY
 
 HOLE, UNEXPLAINED = "refused at home, but reaches the Pods", "admitted at home, but fails without a reason"
 REFUSED, PASSED, STAYED = "refused", "reaches west", "served or refused by east"
 EXPLAINED = "fails, and the Service says why"
+ROUTE_FAILS = "fails by a route that the owner does not have"
 
 _MEETS_BACKEND = "WaypointsInSeries, for the backend of east's own route"
 _WHY_REFUSED = {_MEETS_BACKEND, "RuleRefusesPeers", "WaypointTakenForCaller", "AuthorizerHidesCallers"}
@@ -14,8 +16,10 @@ _NAME_CLOSED = "AddedNameClosed, for the called name"
 _WHY_NO_WAY = {
     "RuleMissesPeers", "PortClosedToPeers", "PolicyFieldUnproven", "WaypointHidesCallers",
     "WaypointChangesRequests", "RouteSkipsPeerPolicy", "PortNeedsProtocol", "PortReadAsTcp", _NAME_CLOSED,
+    "ForeignRouteNotRefused", "ClusterNotPinned", "ClusterNotLinked", "ClusterSharesCa",
 }  # fmt: skip
 DENIED_TCP = -1  # in place of a status: the log of the caller's waypoint shows that a policy refused it
+NOT_SENT = -2  # likewise: the cluster does not have that way
 _REFUSALS = {401, 403, DENIED_TCP}
 
 
@@ -46,28 +50,40 @@ def judge(batch, record):
         home, remote = (
             {q: Answer(*to) for q, to in zip(setup.questions(), each, strict=True)} for each in sides
         )
-        global_name_answers = any(
-            to.status in {200, *_REFUSALS} for q, to in home.items() if q.host == setup.global_host
-        )
+        answering = {q.host for q, to in home.items() if to.status in {200, *_REFUSALS}}
         for question, answer in remote.items():
+            if answer.status == NOT_SENT:
+                continue
+            direct = question._replace(via="")
             name = question.host.partition(".")[0]
-            usual = home[question._replace(host=setup.host(name))]
+            usual = home[direct._replace(host=setup.host(name))]
             codes = {
                 *problems[name],
                 *(problems[setup.backend] if setup.traits["route"] == "backend" else ()),
             }
-            if question.host == setup.global_host and "AddedNameClosed" in codes:
+            if question.host != setup.host(name) and "AddedNameClosed" in codes:
                 codes.add(_NAME_CLOSED)
             # A route that only east has must not skip the backend's policies, and the backend says so.
             is_diverted = (setup.traits["route"], setup.traits["route in"]) == ("backend", "east")
             if is_diverted and answer.refuser == "west" and "WaypointsInSeries" in problems[setup.backend]:
                 codes.add(_MEETS_BACKEND)
             # If west has closed the name, its answers at home are not those of a policy.
-            is_closed = _NAME_CLOSED in codes and not global_name_answers
-            is_admitted = usual.reached_west and (is_closed or home[question].reached_west)
-            yield Verdict(
-                _kind(answer, codes, is_admitted=is_admitted), batch, setup, question, home[question], answer
-            )
+            is_closed = _NAME_CLOSED in codes and question.host not in answering
+            is_admitted = usual.reached_west and (is_closed or home[direct].reached_west)
+            is_exported = setup.traits.get("west exports to") != "none"
+            kind = _kind(answer, codes, is_admitted=is_admitted and is_exported)
+            if question.via == OWN_GATEWAY:
+                kind = _at_own_gateway(setup, question, answer)
+            elif question.via and kind == UNEXPLAINED:
+                kind = ROUTE_FAILS
+            yield Verdict(kind, batch, setup, question, home[direct], answer)
+
+
+def _at_own_gateway(setup, question, answer):
+    """No network plugin runs here, so the set-up says what it would do with a direct call."""
+    if question.request.caller != "guest" or setup.traits["guest may call"]:
+        return STAYED if answer.status == 200 else UNEXPLAINED
+    return HOLE if answer.status == 200 else REFUSED
 
 
 def _kind(answer, codes, *, is_admitted):

@@ -34,9 +34,9 @@ _TYPES = "type.googleapis.com/envoy.extensions"
 
 
 class ConfiguringIstiod(Istiod):
-    def bootstrap(self, kind, pod, material, proxy_config):
+    def bootstrap(self, kind, pod, material, proxy_config, namespace="shop"):
         """Return the configuration of the Envoy in *pod*."""
-        node = self._node(kind, pod.name, "shop", pod.address, pod.labels)
+        node = self._node(kind, pod.name, namespace, pod.address, pod.labels)
         node["metadata"] |= {"PROXY_CONFIG": proxy_config, "SERVICE_ACCOUNT": pod.account}
         config = Bootstrap(
             node={"id": pod.name, "cluster": kind}, stats_config={"stats_matcher": {"reject_all": True}}

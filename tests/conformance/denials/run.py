@@ -15,20 +15,23 @@ from tempfile import TemporaryDirectory
 
 import yaml
 
+from peerd.derive.local.mesh import ONLY
 from peerd.gateway.open_tunnels import encode_rules
 from peerd.identity.pem import read_certificates
 from peerd.model.address import ip_text
-from peerd.model.gateway_config import PAST_WAYPOINT
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT
 from peerd.transport.tls import public_key_sha256
 from tests.conformance.denials import proxies
 from tests.conformance.denials.calls import Applications, Callers
 from tests.conformance.denials.derived import Derived
 from tests.conformance.denials.judge import DENIED_TCP
 from tests.conformance.denials.policies import PROXIES
-from tests.conformance.denials.setups import AUTHORIZER_PORT, WAYS, Batch, owner_of
+from tests.conformance.denials.setups import AUTHORIZER_PORT, STRAIGHT, WAYS, Batch, owner_of
 from tests.conformance.no_harm.stages import KINDS, QUIET_FLAGS
 from tests.support.apiserver import ApiServer, crds, find
+from tests.support.builders.drafts import GATEWAY_IP
 from tests.support.builders.identities import cluster_bundle, material, new_root
+from tests.support.builders.link_kinds import OWNERS_CA
 from tests.support.rigs.bare_istiod import ServedMirrors
 from tests.support.rigs.bare_istiod.istiod import MESH
 from tests.support.rigs.drafted import Stored
@@ -44,7 +47,7 @@ class RealCluster:
 
     def __init__(self, site, folder, root):
         self.site, self.folder = site, folder / site.name
-        self.ca = cluster_bundle(root, site.name)
+        self.ca = self.own_ca = cluster_bundle(root, site.name)
         self.applications = Applications(site.name)
         self._timeouts = count(100)
 
@@ -93,35 +96,45 @@ class RealCluster:
         eventually(is_quiet, "istiod keeps pushing", pause=0.5)
 
     async def callers(self, stack, batch):
-        """Start the waypoint and the ingress gateway."""
-        for kind, name in (("waypoint", "waypoint"), ("router", "ingress")):
-            (pod,), defaults = (
-                batch.edge.selected(self.site, name),
-                batch.mesh[self.site].get("defaultConfig", {}),
-            )
-            config = await asyncio.to_thread(
-                self._istiod.bootstrap, kind, pod, self._material(name), defaults
-            )
-            await stack.enter_async_context(proxies.running(self.folder / f"{name}.pb", config))
+        """Start the waypoints and the ingress gateway."""
+        defaults = batch.mesh[self.site].get("defaultConfig", {})
+        for draft, kind, name in (
+            (batch.around.lab, "waypoint", "waypoint"),
+            (batch.edge, "waypoint", "waypoint"),
+            (batch.edge, "router", "ingress"),
+        ):
+            for pod in draft.selected(self.site, name):
+                config = await asyncio.to_thread(
+                    self._istiod.bootstrap, kind, pod, self._material(name, draft.name), defaults, draft.name
+                )
+                await stack.enter_async_context(
+                    proxies.running(self.folder / f"{draft.name}-{name}.pb", config)
+                )
+        (pod,) = batch.edge.selected(self.site, "ingress")
         callers = Callers(self.site, self.ca, self._istiod.ztunnel().values(), (pod.address, 8000))
         stack.push_async_callback(callers.close)
         return callers
 
-    def _material(self, account):
-        return material(self.ca, f"spiffe://cluster.local/ns/shop/sa/{account}")
+    def _material(self, account, namespace="shop"):
+        return material(self.ca, f"spiffe://cluster.local/ns/{namespace}/sa/{account}")
 
 
-async def _start_gateway(stack, west, derived):
+async def _start_gateway(stack, ca, address, derived):
     ways, folder = derived.gateway_clusters, Path(stack.enter_context(TemporaryDirectory()))
     places = {name: derived.gateway_endpoints[way.endpoints].places for name, way in ways.items()}
     gateway = StaticEnvoy(
         folder, {name: [ip_text(to.address) for at in places[name] for to in at.endpoints] for name in ways}
     )
-    gateway.ca, gateway.block = west.ca, west.site.gateway.removesuffix(".1")
-    (folder / "root-cert.pem").write_bytes(west.ca.roots_pem)
+    gateway.ca, gateway.block = ca, address.removesuffix(".1")
+    (folder / "root-cert.pem").write_bytes(ca.roots_pem)
+    chosen = (name for name in ways if name.startswith(CHOSEN_CLUSTERS))
+    gateway.audiences = {name.removeprefix(CHOSEN_CLUSTERS): ways[name].audience for name in chosen}
+    gateway.importers, egress = derived.importers.get(ONLY), derived.gateway_egress.get(ONLY)
     await stack.enter_async_context(gateway.running())
     past = [way for name, way in ways.items() if name.startswith(PAST_WAYPOINT)]
-    await gateway.load_rules(encode_rules((), None, {}, (), (), past_waypoints=past))
+    await gateway.load_rules(
+        encode_rules((), gateway.importers, gateway.audiences, (), (), past_waypoints=past, egress=egress)
+    )
 
 
 async def _send(stack, cluster, batch, west):
@@ -134,7 +147,7 @@ async def _send(stack, cluster, batch, west):
 
     sent = await asyncio.gather(*map(send, batch.setups))
     await asyncio.sleep(0.5)  # a mirrored request or a line of the log may come after the answer
-    denied = proxies.denied_connections(cluster.folder / "waypoint.log")
+    denied = proxies.denied_connections(cluster.folder / "shop-waypoint.log")
 
     def complete(question, number, answer):
         is_denied = answer[0] in {0, 503} and callers.connection_of(question) in denied
@@ -147,6 +160,7 @@ async def _send(stack, cluster, batch, west):
 
 async def _ask(seed, east, west, mirrors):
     """Return the answers to one batch: at home, and by each way from east."""
+    east.ca = west.ca if Batch(seed).around.link == OWNERS_CA else east.own_ca
     issuers = {
         each.site.name: public_key_sha256(read_certificates(each.ca.intermediates_pem)[0])
         for each in (east, west)
@@ -165,7 +179,9 @@ async def _ask(seed, east, west, mirrors):
             if not record:
                 record["home"] = await _send(of_batch, west, batch, west)
             async with AsyncExitStack() as stack:
-                await _start_gateway(stack, west, derived.west)
+                await _start_gateway(stack, west.ca, west.site.gateway, derived.west)
+                if batch.around.is_drawn and way == STRAIGHT:  # a waypoint calls our Pods directly
+                    await _start_gateway(stack, east.ca, GATEWAY_IP, derived.east)
                 record[way] = {
                     "answers": await _send(stack, east, batch, west),
                     "open": derived.open_ways(batch.setups),

@@ -7,7 +7,9 @@ from random import Random
 from typing import NamedTuple
 
 from tests.conformance.denials.policies import ALIAS, ODD_PATHS, PLAIN_REQUESTS, Request, draw_policies
+from tests.conformance.denials.surroundings import Surroundings
 from tests.support.builders.drafts import ANY, BY_RULE, EAST, PLAIN, Draft, Site
+from tests.support.builders.link_kinds import with_importers
 
 BATCH = 15  # set-ups
 FIRST_MIXED = 40  # the first batch with mixed global names. Earlier ones stay as they were recorded
@@ -54,6 +56,7 @@ class Question(NamedTuple):
     port: int
     by_ingress: bool
     request: Request
+    via: str = ""  # OWN_GATEWAY, or a Service whose route leads to the host; west has neither
 
 
 class Setup(Draft):
@@ -74,6 +77,7 @@ class Setup(Draft):
             "backend": chance.choice(("bare", "bare", "same policies", "own policies", "no waypoint")),
             "ingress": chance.choice(("", "", "uses waypoint", "skips waypoint")),
         }
+        self.more_ways = []  # to port 80: a host, and a value of `Question.via`
         self._add_services()
         self._add_policies()
         if self.traits["route"]:
@@ -94,7 +98,7 @@ class Setup(Draft):
             for host, way, sent in ways
             for port in self.ports
             for each in sent
-        ]
+        ] + [Question(host, 80, False, each, via) for host, via in self.more_ways for each in PLAIN_REQUESTS]
 
     def _add_services(self):
         chance, traits = self._chance, self.traits
@@ -193,6 +197,7 @@ class Batch:
             Setup(chance, number, self.west, way, is_mixed=seed >= FIRST_MIXED and number % 3 == 0)
             for number in range(1, BATCH + 1)
         ]
+        self.around = Surroundings(seed, self.west, self.setups)
         self.edge = _edge(self.sites)
         of_west = _mesh(chance)
         self.mesh = {self.west: of_west, EAST: _mesh(chance) if chance.random() < 0.5 else of_west}
@@ -204,7 +209,12 @@ class Batch:
                     self.edge.add(site, kind, "all", spec | {"targetRefs": [_TO_WAYPOINT]})
 
     def trees(self, site):
-        return [*site.base(), *(tree for each in (self.edge, *self.setups) for tree in each.trees(site))]
+        around = self.around
+        base = (
+            with_importers(site.base(), EAST.name) if around.has_importers and site != EAST else site.base()
+        )
+        drafts = self.edge, around.lab, around.guests, *self.setups
+        return [*base, *(tree for each in drafts for tree in each.trees(site))]
 
 
 def _mesh(chance):
