@@ -300,7 +300,7 @@ class Imports:
         if (
             not (settings.mode.has_mirrors and service.waypoint)
             or imported.grants_waypoint_of(settings.cluster_id)
-            or ctx.get(self._routed.with_other_backends, service.resource_name)
+            or ctx.get(self._routed.with_other_backends, service.resource_name) is not None
         ):
             return msgspec.structs.replace(imported, service=msgspec.structs.replace(service, capacity=()))
         has_waypoint = ctx.get(self._routed.with_waypoint, service.resource_name) is not None

@@ -56,11 +56,8 @@ class Backends:
         self.diagnostics = engine.derive_many("backends without peers", routed, self._check, joined=joined)
 
     def _if_routed(self, ctx: Context, _key: str, assignment: LoadAssignment) -> LoadAssignment | None:
-        return (
-            assignment
-            if assignment.name.traffic_rules or assignment.name.subsets or ctx.same(self._routed)
-            else None
-        )
+        name, routed = assignment.name, ctx.same(self._routed)
+        return assignment if name.traffic_rules or name.subsets or routed else None
 
     def _status(self, ctx: Context, key: str, assignment: LoadAssignment) -> RouteStatus:
         """Return who answers for each backend of a hostname's routes, and which of them is unusable."""

@@ -60,10 +60,10 @@ def settle(east, west):
         learn(cluster, peer)
 
 
-def new_cluster(name, peer, trees, *, mode=RunMode.ADDON, ca=None, network=""):
+def new_cluster(name, peer, trees, *, mode=RunMode.ADDON, ca=None, network="", **settings):
     link = audiences.link(peer, ca=ca, network=network)
     changes = [system(network or f"{name}-net"), IstiodChange(IstiodFlags(safe=True)), link]
-    cluster = Cluster(name, changes, mode=mode)
+    cluster = Cluster(name, changes, mode=mode, **settings)
     write(cluster, namespace("shop"), *waypoint(), reviews(), SERVER)
     write(cluster, *trees)
     return cluster
