@@ -131,7 +131,7 @@ def _secrets(root: Path) -> Iterator[int]:
         server.stop(0)
 
 
-def _resident_mib(pid: int) -> float:
+def resident_mib(pid: int) -> float:
     return int(re.findall(r"VmRSS:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) / 1024
 
 
@@ -155,7 +155,7 @@ def memory(server: ApiServer, root: Path) -> tuple[float, float]:
             try:
                 eventually(lambda: _page(admin, "ready"), "Envoy is not ready", pause=1)
                 time.sleep(SETTLE_SECONDS)
-                sizes = _resident_mib(istiod.process.pid), _resident_mib(envoy.pid)
+                sizes = resident_mib(istiod.process.pid), resident_mib(envoy.pid)
                 endpoints = _page(admin, "clusters").count(b"::health_flags::")
             finally:
                 envoy.kill()

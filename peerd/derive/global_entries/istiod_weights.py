@@ -103,7 +103,9 @@ class IstiodWeights:
         """
         if not plan.weighted and not (plan.standbys and self._mode.istiod_is_multi_network):
             return {}
-        if self._mode.has_mirrors and ("" in plan.routes or ctx.get(self._global_services.local_ports, key)):
+        if self._mode.has_mirrors and (
+            "" in plan.routes or ctx.get(self._global_services.local_ports, key) is not None
+        ):
             return {}  # `assign_load` has these weights
         endpoints = self._weights.endpoints(ctx, key)
         return {

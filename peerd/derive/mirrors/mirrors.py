@@ -88,7 +88,7 @@ class MirrorContents:
             "networks of all mirrors", networks.of_ztunnels, identities.network, *(to.network for to in own)
         )
         self.weighted_pods = same_network.weighted
-        objects = (
+        objects: tuple[Collection[MirrorKey, Any], ...] = (
             groups,
             engine.derive_many(
                 "objects of portions", mirrored_assignments, self._objects, joined=(self._spreads, subsets)
