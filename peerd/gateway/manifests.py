@@ -173,7 +173,7 @@ def service_of_hop(gateway: Gateway, ports: Sequence[int]) -> dict[Ref, dict[str
 
 def services_of_subsets(gateway: Gateway, addresses: Sequence[Reservations]) -> dict[Ref, dict[str, Any]]:
     """Return a Service for each of the gateway's *addresses* for subsets."""
-    services = {}
+    services: dict[Ref, dict[str, Any]] = {}
     for number, reservations in enumerate(addresses):
         name, ports = subset_service(gateway.metadata.name, number), {HBONE_PORT: FIRST_SUBSET_PORT + number}
         services |= _inner_service(

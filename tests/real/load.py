@@ -134,9 +134,9 @@ class Load(Caller):
 
 
 @contextmanager
-def loading(cluster, seconds=3600):
+def loading(cluster, seconds=3600, cores="300m"):
     """Start a caller in *cluster*, and yield its `Load`."""
     # A caller that waits for CPU time falls behind, and then sends more at once than the servers can answer.
-    spec = pod_spec("load", image=NEW_IMAGE, resources=cpu("300m"))
+    spec = pod_spec("load", image=NEW_IMAGE, resources=cpu(cores))
     with running(cluster, spec, {"app": "streams"}) as program:
         yield Load(program, seconds)

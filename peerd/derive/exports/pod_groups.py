@@ -14,12 +14,12 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels
+from peerd.derive.local.entry_facts import merged_labels
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.derive.workloads.endpoints import by_service, takes_names
-from peerd.derive.workloads.workload_entries import merged_labels
 from peerd.limits import SUBSET_GROUPS, SUBSET_LABELS
 from peerd.model.address import Locality, Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
@@ -126,7 +126,7 @@ class LocalPodGroups:
         subsets = tuple(
             to for host in hosts for to in self.subsets.of(ctx, info.object.namespace, host, info)
         )
-        return _Wanted(scoped, subsets) if subsets or ctx.get(self._versioned, info.key) else None
+        return _Wanted(scoped, subsets) if subsets or ctx.get(self._versioned, info.key) is not None else None
 
     def _group(self, ctx: Context, _key: str, wanted: _Wanted) -> _Grouped:
         """Group a Service's ready Pods. Over the limit, keep the largest groups that a subset selects."""
@@ -146,7 +146,7 @@ class LocalPodGroups:
         def rank(labels: Labels) -> tuple[bool, int, Labels]:
             return not any(to.selects(dict(labels)) for to in wanted.subsets), -len(pods[labels]), labels
 
-        groups, selectors = [], {}
+        groups, selectors = [], dict[bytes, str]()
         for labels in sorted(sorted(pods, key=rank)[: SUBSET_GROUPS.value]):
             served = {port.service_port for pod in pods[labels] for port in pod.services[0].ports}
             missing = tuple(to.service_port for to in info.service.ports if to.service_port not in served)

@@ -72,7 +72,7 @@ class SubsetAssignments:
         sent, found = ctx.same(self._given.inputs.imported_workloads), {}
         for entry in sent.services if sent and pod.addresses and pod.status is WorkloadStatus.HEALTHY else ():
             link, service = import_key(key[0], entry.service)
-            if service.startswith(f"{pod.namespace}/") and ctx.get(self._services, service):
+            if service.startswith(f"{pod.namespace}/") and ctx.get(self._services, service) is not None:
                 ports = tuple(Port(to.service_port, to.target_port or to.service_port) for to in entry.ports)
                 found[link, service, pod.uid] = replace(pod, services=(replace(entry, ports=ports),))
         return found

@@ -37,7 +37,7 @@ class SubsetStatuses:
         subsets = {subset.name: subset for subset in reversed(name.subsets)}  # the most exact rule wins
         failures = {subset.name: _why_failing(assignment, subset) for subset in subsets.values()}
         has_service = ctx.get(self._given.inputs.services, name.service) is not None
-        cut_off, problems = "", {}
+        cut_off, problems = "", dict[str, Diagnostic]()
         for route, backend in routes_to_subsets(ctx, self._given, key.partition("/")[2], name):
             is_owners = name.is_from_owner(route, root)
             cause = failures[backend.subset] or _why_refused(assignment, subsets[backend.subset], route)

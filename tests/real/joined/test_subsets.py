@@ -223,8 +223,8 @@ def test_argo_rollouts_releases_by_subsets_and_they_leave_a_peer_that_is_cut_off
     with (
         argo_rollouts(both, tmp_path),
         applied_in(both, *objects, release(east, 0)),
-        load.loading(east) as users,
-        load.loading(east) as pinned,
+        load.loading(east, cores="150m") as users,
+        load.loading(east, cores="100m") as pinned,
     ):
         releases.run(0, east, west)
         users.begin([Way("http", f"{host}:80", "split")], 20)
