@@ -105,7 +105,7 @@ def test_a_canary_keeps_the_peers_requests_and_gets_its_share_of_a_fail_over(bot
             time.sleep(12)
             calls = streams.calls(time.monotonic() - 5)["calls"]
             print(f"\n{title}: {dict(Counter(call.answer for call in calls))}", end="")
-            assert calls.answering() == answers
+            assert {call.answer for call in calls if call.answer} == answers
     calls = streams.calls(began)["calls"]
     print(f"\n{len(calls)} requests; failed: {calls.failed() or 'none'}", end="")
     assert len(calls.failed()) <= len(calls) / 500
