@@ -89,8 +89,8 @@ class Audiences:
     def issuers_of_peers(self, ctx: Context) -> tuple[str, ...] | None:
         """Return the CAs of all peers, or None if a peer's is not known or is ours."""
         peers = ctx.ask(self._peers, ONLY)
-        is_unclear = peers.unpinned or ctx.get(self._own_issuer, ONLY) in peers.holders
-        return None if is_unclear else tuple(sorted(peers.holders))
+        own = ctx.get(self._own_issuer, ONLY)
+        return None if peers.unpinned or own in peers.holders else tuple(sorted(peers.holders))
 
     def allows_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
         """The gateway sees no certificate on that port, so it cannot keep any cluster out."""

@@ -79,7 +79,8 @@ class Relays:
         if scoped is None or scoped.definition is None:
             return False
         audience = self._audiences.of(ctx, scoped) or ctx.get(self._audiences.importers, ONLY)
-        if audience is None or (audience.open_to_sidecars and ctx.get(self._bridges, str(info.object))):
+        has_bridge = ctx.get(self._bridges, str(info.object)) is not None
+        if audience is None or (audience.open_to_sidecars and has_bridge):
             return True
         # One common CA is enough, because clusters learn of a renewed CA at different times.
         known = (each for each in audience.clusters if grant_for(each.cluster, each.issuer) in admitted)

@@ -108,7 +108,7 @@ class GatewayEgress:
 
         def problems(ctx: Context, key: str, groups: tuple[Group, ...]) -> dict[str, Diagnostic]:
             info = ctx.get(self._services, key)
-            if info is None or ctx.get(obstacles, key):
+            if info is None or ctx.get(obstacles, key) is not None:
                 return {}
             own = self._ends.of_service(ctx, info.key)
             callers = {f"{each.shape.namespace}/{each.workload}" for each in groups if each not in own}
