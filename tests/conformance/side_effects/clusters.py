@@ -7,15 +7,26 @@ from types import SimpleNamespace
 
 from peerd.api.peering.v1 import peering_pb2
 from peerd.model.address import Locality, ip_text
-from peerd.model.changes import IstiodChange, ProbeChange
+from peerd.model.changes import IstiodChange, ProbeChange, TrustChange
+from peerd.model.federation import Trust
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress
 from peerd.peering.core.resources import decode_federated_service, service_payload
 from tests.promises.samples import RELEASES
-from tests.support.builders.drafts import EAST
+from tests.support.builders.audiences import key_of
+from tests.support.builders.drafts import EAST, running_gateway
 from tests.support.builders.kube_objects import SYSTEM
+from tests.support.builders.link_kinds import (
+    OWNERS_CA,
+    PIN,
+    exports_for,
+    link_name,
+    links_of_kind,
+    pods_for,
+    with_importers,
+)
 from tests.support.oracles.beside import SAFE, objects
 from tests.support.oracles.istiod_model.envoys import Envoys
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
@@ -23,7 +34,8 @@ from tests.support.rigs.addon import for_ztunnels, mirrors, of_users, routed
 from tests.support.rigs.clusters import Cluster, eastwest_gateway, gone, put
 from tests.support.rigs.hop import SERVICE_IP, choices, hop_of_addon
 
-ORDINARY, GLOBAL_NAME = HOSTS = "app.shop.svc.cluster.local", "app.shop.mesh.internal"
+HOSTS = "app.shop.svc.cluster.local", "app.shop.mesh.internal", "app.shop.svc.clusterset.local"
+ORDINARY, GLOBAL_NAME, ALIAS = HOSTS
 _PLACE = Locality(EAST.region, "a")
 _RELEASED = {field for release in RELEASES.values() for field in release.get("peering_fields", ())}
 
@@ -37,17 +49,32 @@ def _keep_released_fields(message):
                 _keep_released_fields(part)
 
 
-def _as_received(cluster, *, is_older):
-    """Return what a peer gets of *cluster*. The last release neither sends nor reads newer fields."""
+def _as_received(cluster, peer, *, is_older):
+    """Return what *peer* gets of *cluster*. The last release neither sends nor reads newer fields."""
     exports = {}
-    for name, export in cluster.exports.items():
+    for name, export in exports_for(peer, cluster).items():
         message = peering_pb2.FederatedService.FromString(service_payload(export))
         if is_older:
             _keep_released_fields(message)
         exports[name] = decode_federated_service(message.SerializeToString())
-    return SimpleNamespace(
-        info=cluster.info, exports=exports, segment_flat_exports=dict(cluster.segment_flat_exports)
-    )
+    return SimpleNamespace(info=cluster.info, exports=exports, segment_flat_exports=pods_for(peer, cluster))
+
+
+def _issuer(mesh, site):
+    return key_of(EAST.name if mesh.links.get(site) == OWNERS_CA else site.name)
+
+
+def _installation(mesh, site):
+    """Return the objects of a cluster's operator."""
+    base = site.base()
+    if site in mesh.with_importers:
+        base = with_importers(base, *(each.name for each in mesh.sites))
+    if site != EAST:
+        return [*base, *links_of_kind(mesh.links[site], EAST.link())]
+    for peer, drained in mesh.drained.items():
+        notes = {"solo.io/draining-weight": str(drained), PIN: _issuer(mesh, peer)}
+        base += links_of_kind(mesh.own_links[peer], peer.link(annotations=notes))
+    return base + (running_gateway()[1:] if mesh.has_gateway and not mesh.has_hop else [])
 
 
 class Clusters:
@@ -57,11 +84,13 @@ class Clusters:
         self._clusters, self._trees, self._sent = {}, {site: {} for site in mesh.sites}, {}
         for site in mesh.sites:
             gateway = hop_of_addon() if site == EAST and mesh.has_hop else [eastwest_gateway(site.gateway)]
+            trust = TrustChange(Trust(signs=True), _issuer(mesh, site))
             self._clusters[site] = Cluster(
-                site.name, [IstiodChange(SAFE), *gateway], mode=RunMode.ADDON, only_asked_names=True
+                site.name, [IstiodChange(SAFE), *gateway, trust], mode=RunMode.ADDON, only_asked_names=True
             )
         self._east = self._clusters[EAST]
-        self._east.apply([routed(GLOBAL_NAME)])
+        self._east.apply([routed(GLOBAL_NAME), routed(ALIAS)])
+        self._links = mesh.links
         for site, health in mesh.health.items():
             probed = Probed(
                 (ProbedAddress(f"{site.gateway}:15008", health),), None if site.is_far else health
@@ -70,10 +99,8 @@ class Clusters:
 
     def show(self, mesh):
         """Write the objects that have changed, and exchange summaries until these stay the same."""
-        drained = [to.link(annotations={"solo.io/draining-weight": str(n)}) for to, n in mesh.drained.items()]
         for site, cluster in self._clusters.items():
-            links = drained if site == EAST else [EAST.link()]
-            trees = *site.base(), *links, *mesh.shop.trees(site), *mesh.lab.trees(site)
+            trees = *_installation(mesh, site), *mesh.shop.trees(site), *mesh.lab.trees(site)
             new = {(t["kind"], t["metadata"].get("namespace", ""), t["metadata"]["name"]): t for t in trees}
             old, self._trees[site] = self._trees[site], new
             changed = [put(key[0], tree) for key, tree in new.items() if old.get(key) != tree]
@@ -86,11 +113,11 @@ class Clusters:
 
     def _send(self, sender, receiver, *, is_older):
         """Return whether there was something new to send."""
-        told = _as_received(self._clusters[sender], is_older=is_older)
+        told = _as_received(self._clusters[sender], receiver.name, is_older=is_older)
         if self._sent.get((sender, receiver)) == told:
             return False
         self._sent[sender, receiver] = told
-        self._clusters[receiver].pull(sender.name, told)
+        self._clusters[receiver].pull(link_name(self._links.get(receiver), sender.name), told)
         return True
 
     def endpoints(self):
@@ -137,6 +164,7 @@ class Clusters:
             "generated",
             "exports",
             "gateway_clusters",
+            "gateway_egress",
             "hop_routes",
             "federation",
             "diagnostics",

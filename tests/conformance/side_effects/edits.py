@@ -3,6 +3,7 @@
 Those in `MOVING` may move all calls, and docs/reference/routing.md lists them. The others must move none.
 """
 
+from tests.conformance.side_effects.clusters import ALIAS
 from tests.conformance.side_effects.meshes import (
     BOUND,
     POLICIES,
@@ -35,6 +36,14 @@ def backup_pod_with_egress_policy(mesh, site, random):
     mesh.shop.pods(site, 1, "backup", {"job-name": "backup-1"} if is_job else {})
     rule = random.choice([IN_NAMESPACE, IN_CLUSTER, to_ranges("203.0.113.7/32")])
     mesh.shop.others[site].append(network_policy("backup", egress=[rule]))
+    # This policy, with or without the Pod, keeps a mixed name here: the Pod could not call our gateway.
+    return not (rule is IN_NAMESPACE and site == EAST and mesh.may_use_own_gateway)
+
+
+@unrelated
+def start_of_jobs(mesh, _site, _random):
+    for draft in (mesh.shop, mesh.lab):
+        draft.pods(EAST, 1, "nightly", {"job-name": "nightly-1"})
 
 
 @unrelated
@@ -44,8 +53,14 @@ def foreign_network_policy(mesh, site, random):
 
 @unrelated
 def foreign_route(mesh, site, random):
-    """The gateway of the last release cannot refuse the other team's waypoint alone."""
-    return not mesh.older and foreign_route_with_any_release(mesh, site, random)
+    return mesh.peers_can_refuse and foreign_route_with_any_release(mesh, site, random)
+
+
+@unrelated
+def foreign_route_to_an_alias(mesh, site, _random):
+    http = [{"route": [{"destination": {"host": ALIAS}}]}]
+    mesh.lab.add(site, "VirtualService", "new", {"hosts": ["try"], "http": http})
+    return mesh.peers_can_refuse and mesh.has_alias
 
 
 @unrelated
@@ -58,7 +73,7 @@ def foreign_route_to_a_similar_host(mesh, site, _random):
 def foreign_policy(mesh, site, random):
     spec = random.choice(POLICIES) | {"targetRefs": of_service("try")}
     mesh.lab.add(site, "AuthorizationPolicy", "new", spec)
-    return not (mesh.older and mesh.with_foreign_route)
+    return mesh.peers_can_refuse or not mesh.with_foreign_route
 
 
 @unrelated

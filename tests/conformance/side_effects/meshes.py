@@ -3,9 +3,16 @@
 from random import Random
 
 from peerd.model.routing import Health
-from tests.support.builders.drafts import BY_RULE, EAST, PLAIN, Draft, Site
-from tests.support.builders.kube_objects import GLOBAL, HTTP
-from tests.support.builders.network_policies import IN_CLUSTER, network_policy, to_ranges
+from tests.support.builders.drafts import ANY, BY_RULE, EAST, PLAIN, Draft, Site
+from tests.support.builders.kube_objects import GLOBAL, HTTP, SYSTEM
+from tests.support.builders.link_kinds import LINK_KINDS, PINNED, THIRDS_CA, UNPINNED
+from tests.support.builders.network_policies import (
+    IN_CLUSTER,
+    IN_NAMESPACE,
+    network_policy,
+    to_namespace,
+    to_ranges,
+)
 from tests.support.rigs.routing import notes
 
 BOUND = {"istio.io/use-waypoint": "waypoint"}
@@ -60,6 +67,12 @@ class Mesh:
         self.with_foreign_route = self._some(random, 0.15)
         for site in self.with_foreign_route:
             self.lab.add(site, "HTTPRoute", "old", {"parentRefs": of_service("try"), "rules": TO_APP})
+        self._draw_surroundings(Random(f"surroundings {seed}"))
+
+    @property
+    def peers_can_refuse(self):
+        """Whether each peer's gateway can refuse one waypoint of east, by docs/reference/waypoints.md."""
+        return not self.older and not self.export_to and {*self.links.values()} == {PINNED}
 
     def ready(self, site):
         return [pod for pod in self.shop.selected(site, "app") if pod.ready]
@@ -118,3 +131,25 @@ class Mesh:
             self.shop.others[EAST].append(network_policy(pods, egress=[IN_CLUSTER, *rules]))
         for site in self._some(random, 0.08):
             self.shop.others[site].append(network_policy("app", ingress=[{"from": [{"podSelector": {}}]}]))
+
+    def _draw_surroundings(self, random):
+        """`links` says how each peer knows east, and `own_links` how east knows it."""
+        self.links = {site: random.choice([*[PINNED] * 10, *LINK_KINDS]) for site in self.peers}
+        self.own_links = {site: random.choice([*[PINNED] * 12, UNPINNED, THIRDS_CA]) for site in self.peers}
+        self.with_importers = self._some(random, 0.1)
+        self.export_to = random.choice([*[""] * 14, "none", "west"])
+        self.has_gateway = self.has_hop or random.random() < 0.7
+        own = self.shop.services[EAST]["app"]["metadata"]
+        wishes = ANY if GLOBAL.items() <= own["labels"].items() and random.random() < 0.5 else {}
+        wishes = wishes | (notes(export_to=self.export_to) if self.export_to else {})
+        own["annotations"] = wishes | own.get("annotations", {})
+        self.has_alias = random.random() < 0.2
+        is_named = self.has_alias or GLOBAL.items() <= own["labels"].items()
+        mixes = bool(self.steering) or ANY.items() <= own["annotations"].items()
+        self.may_use_own_gateway = self.has_gateway and is_named and mixes and EAST not in self.guarded
+        for site in self.sites if self.has_alias else ():
+            self.shop.add(site, "ServiceExport", "app", {})
+        for draft in (self.shop, self.lab):  # their Jobs do not run yet
+            if random.random() < 0.3:
+                rule = random.choice([IN_NAMESPACE, to_namespace("shop"), *[to_namespace(SYSTEM)] * 3])
+                draft.others[EAST].append(network_policy("nightly", draft.name, egress=[rule]))
