@@ -153,13 +153,13 @@ class OutlineBuilder:
 
     def _is_local(self, host: str) -> bool:
         """Return whether *host* is a Service of this cluster that is not shared."""
-        key = self._service_key(host)
+        key = service_of_ordinary(host, self._domain)
         exists = self._ctx.get(self._inputs.services, key) is not None
         return exists and not self._alias_of(host) and self._ctx.get(self._shared, key) is None
 
     def _alias_of(self, host: str) -> str:
         """Return the target of an ExternalName, or ""."""
-        service = self._ctx.get(self._inputs.services, self._service_key(host))
+        service = self._ctx.get(self._inputs.services, service_of_ordinary(host, self._domain))
         return "" if service is None else service.spec.external_name.rstrip(".")
 
     def _service_key(self, host: str) -> str:
