@@ -116,13 +116,6 @@ def test_they_also_do_so_by_a_global_name(team):
     _expect_share(team, NAMED_WAYS, 5)
 
 
-@pytest.mark.parametrize(("pods", "share"), [(2, 1), (2, 10), (2, 50), (5, 1), (5, 5), (5, 10), (5, 50)])
-def test_other_shares_hold(team, pods, share):
-    """A ztunnel chooses at random. So 10 % misses its bar in about one run of thirty."""
-    _scale(team.east, pods)
-    _expect_share(team, WAYS, share)
-
-
 def test_a_policy_for_the_pods_holds_for_their_entries(team):
     deny = named("security.istio.io/v1", "AuthorizationPolicy", PLAIN)
     deny["spec"] = {"selector": {"matchLabels": {BUSY: "yes"}}, "action": "DENY", "rules": [{}]}
@@ -131,10 +124,13 @@ def test_a_policy_for_the_pods_holds_for_their_entries(team):
     def east_answers():
         return (200, team.east.context) in shop.ask(team.east, requests, COUNTER)
 
-    _weigh(team, 5)
-    assert east_answers()
+    _scale(team.east, 0)  # ztunnel applies no new selector to the connections that a waypoint has open
     with team.east.applied(deny):
-        until(lambda: not east_answers(), "east's Pods refuse all calls", seconds=30)
+        _scale(team.east, 2)
+        _weigh(team, 5)
+        assert _entries(team.east)
+        assert not east_answers()
+    until(east_answers, "east's Pods answer")
 
 
 def _streaming(team):
@@ -142,7 +138,7 @@ def _streaming(team):
     _weigh(team, 50)
     ways = {way: host for way, (_, host, *_) in (WAYS | NAMED_WAYS).items() if host != ordinary(BUSY)}
     both = contexts(team.east, team.west)
-    return streaming({way: Stream(team.east, [host], both, rate=12) for way, host in ways.items()})
+    return streaming({way: Stream(team.east, [host], both, rate=8) for way, host in ways.items()})
 
 
 def test_changes_of_weights_and_a_rollout_lose_at_most_one_call_in_1000(team):
@@ -175,3 +171,10 @@ def test_entries_go_with_their_pods_while_peerd_is_away(team):
     print(f"\nduring the rollout:{listed(during)}\nafter it:{listed(after)}")
     # Our gateway does not learn of the new Pods, as for any mixed name (docs/reference/modes.md).
     assert {way for way, calls in after.items() if calls.failed()} <= {"ztunnel, global name"}
+
+
+@pytest.mark.parametrize(("pods", "share"), [(5, 1), (5, 10), (2, 1), (2, 10), (5, 5), (5, 50), (2, 50)])
+def test_other_shares_hold(team, pods, share):
+    """A ztunnel chooses at random. So 10 % misses its bar in about one run of thirty."""
+    _scale(team.east, pods)
+    _expect_share(team, WAYS, share)

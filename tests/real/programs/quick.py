@@ -14,8 +14,10 @@ ANSWER = f"HTTP/1.1 200 OK\r\nContent-Length: {len(sys.argv[1])}\r\n\r\n{sys.arg
 
 async def answer(reader, writer):
     with closing(writer), suppress(OSError, asyncio.IncompleteReadError):
-        while True:
-            if (await reader.readuntil(b"\r\n\r\n")).startswith(b"GET /slow"):
+        request = b""
+        while b"connection: close" not in request.lower():
+            request = await reader.readuntil(b"\r\n\r\n")
+            if request.startswith(b"GET /slow"):
                 await asyncio.sleep(0.2)
             writer.write(ANSWER)
 
