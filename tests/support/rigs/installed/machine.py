@@ -108,7 +108,8 @@ class Machine:
     def serve(self, text: str) -> None:
         """Start an application on port 8080 that answers with *text*."""
         command = ["setpriv", "--pdeathsig=KILL", "nsenter", f"--net=/run/netns/{self._network}"]
-        self._processes.append(subprocess.Popen([*command, sys.executable, "-c", APPLICATION, text]))
+        command += [sys.executable, "-c", APPLICATION, text]
+        self._processes.append(subprocess.Popen(command, stderr=subprocess.DEVNULL))  # it logs each request
 
     def unplug(self) -> None:
         """Drop all packets from now on, as after a loss of power."""
