@@ -162,9 +162,6 @@ class OutlineBuilder:
         service = self._ctx.get(self._inputs.services, service_of_ordinary(host, self._domain))
         return "" if service is None else service.spec.external_name.rstrip(".")
 
-    def _service_key(self, host: str) -> str:
-        return service_of_ordinary(host, self._domain)
-
     def _digest(self, tree: object) -> int:
         return hash_of(spelt(tree, self._info.object.namespace, self._domain))
 
