@@ -3,12 +3,11 @@
 import statistics
 import time
 from collections import Counter
-from contextlib import contextmanager
 
 import pytest
 
 from tests.real import faults, load, sample
-from tests.real.clusters import at_once, until
+from tests.real.clusters import NAMESPACE, at_once, until
 from tests.real.joined.game_day.judge import documented_costs
 from tests.real.joined.release_tools import argo_rollouts, rollout
 from tests.real.joined.waypoints import applied_in, waypoints
@@ -18,7 +17,7 @@ from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, WITH_GLOBAL_NAME, ordinary
 
 APP, HASH = {"app": "reviews"}, "rollouts-pod-template-hash"
-GUARDED, OPEN, DOOR = "reviews", "reviews-open", "door-istio"
+GUARDED, OPEN, DOOR = "reviews", "reviews-open", f"door-istio.{NAMESPACE}"
 WAYPOINT, INGRESS = "waypoint", "ingress"
 TARGETS = {WAYPOINT: ordinary(GUARDED), INGRESS: DOOR}
 RATE, REQUESTS = 50, 2000
@@ -88,9 +87,11 @@ def both(team):
         yield clusters
 
 
-@contextmanager
-def bookinfo(east, west):
+@pytest.fixture(scope="class")
+def caller(both):
     """Only east has the rules of the Service without a waypoint. Yield a caller in east."""
+    east, west = both
+    before = gateway_pods(east)
     subsets, weights = {"v1": {"version": "v1"}, "v2": {"version": "v2"}}, {"v1": 80, "v2": 20}
     everywhere = [
         shop.service(GUARDED, WITH_GLOBAL_NAME | BEHIND_WAYPOINT, APP),
@@ -117,16 +118,16 @@ def bookinfo(east, west):
         run(east, v1=1)
         run(west, v1=2, v2=2)
         yield caller
+    assert gateway_pods(east) == before, "a DestinationRule must replace no Pod of the gateway"
 
 
 def gateway_pods(cluster):
     return {pod["metadata"]["uid"] for pod in cluster.pods(*cluster.gateways())}
 
 
-def test_a_version_that_only_west_runs_gets_its_requests_by_both_names(both):
-    east, west = both
-    before = gateway_pods(east)
-    with bookinfo(east, west) as caller:
+class TestBookinfo:
+    def test_a_version_that_only_west_runs_gets_its_requests_by_both_names(self, both, caller):
+        east, west = both
         for target, to in (
             *((host, "v2") for host in (*TARGETS.values(), sample.host(GUARDED))),
             (DOOR, "global-v2"),
@@ -135,13 +136,10 @@ def test_a_version_that_only_west_runs_gets_its_requests_by_both_names(both):
             assert ({*map(version_of, calls)}, len(load.by_pod(calls))) == ({"v2"}, 2)
         calls = sent(caller, TARGETS[WAYPOINT], "v1", 40, rate=20)
         assert ({*map(version_of, calls)}, calls.answering()) == ({"v1"}, {east.context, west.context})
-    assert gateway_pods(east) == before
 
-
-@pytest.mark.timeout(1200)
-def test_routes_give_the_versions_that_one_cluster_gives(both):
-    east, west = both
-    with bookinfo(east, west) as caller:
+    @pytest.mark.timeout(1200)
+    def test_routes_give_the_versions_that_one_cluster_gives(self, both, caller):
+        east, _ = both
         for in_east in ({"v1": 1, "v2": 0}, {"v1": 1, "v2": 1}, {"v1": 0, "v2": 0}):
             print(f"\neast runs {in_east}", end="")
             run(east, **in_east)
@@ -151,18 +149,18 @@ def test_routes_give_the_versions_that_one_cluster_gives(both):
                 assert Counter(map(version_of, calls))["v2"] / len(calls) == pytest.approx(0.2, abs=0.03)
                 assert len(load.by_pod(calls)) == 4 + sum(in_east.values())
 
-
-def test_a_subset_is_about_as_fast_as_a_service_for_its_version(both):
-    alone = shop.service("reviews-v2", EVERYWHERE | BEHIND_WAYPOINT, APP | {"version": "v2"})
-    seconds = {ordinary(GUARDED): [], ordinary("reviews-v2"): []}
-    with applied_in(both, alone), bookinfo(*both) as caller:
-        for target in [*seconds] * 2:
-            seconds[target] += [call.seconds for call in sent(caller, target, "v2", 250, rate=25)]
-    by_subset, by_service = map(statistics.median, seconds.values())
-    print(
-        f"\nmedian by the subset {1000 * by_subset:.1f} ms, by a Service {1000 * by_service:.1f} ms", end=""
-    )
-    assert by_subset <= 1.2 * by_service
+    def test_a_subset_is_about_as_fast_as_a_service_for_its_version(self, both, caller):
+        alone = shop.service("reviews-v2", EVERYWHERE | BEHIND_WAYPOINT, APP | {"version": "v2"})
+        seconds = {ordinary(GUARDED): [], ordinary("reviews-v2"): []}
+        with applied_in(both, alone):
+            for target in [*seconds] * 2:
+                seconds[target] += [call.seconds for call in sent(caller, target, "v2", 250, rate=25)]
+        by_subset, by_service = map(statistics.median, seconds.values())
+        print(
+            f"\nmedian by the subset {1000 * by_subset:.1f} ms, by a Service {1000 * by_service:.1f} ms",
+            end="",
+        )
+        assert by_subset <= 1.2 * by_service
 
 
 def release(cluster, number):
