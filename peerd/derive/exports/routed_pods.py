@@ -94,9 +94,8 @@ class RoutedPods:
         if any(self._enters_no_waypoint(ctx, info) for info in infos):
             return False
         if not infos and ctx.get(self._names.names, key_of_host(host)) is None:
-            return not is_missing_service(
-                ctx, self._given, host
-            )  # an ExternalName or alias may lead anywhere
+            # An ExternalName or an alias may lead anywhere.
+            return not is_missing_service(ctx, self._given, host)
         return any(
             to.service.waypoint and to.service.protection.traffic_digests[:1] != (0,)
             for to in self._names.imports_of(ctx, key_of_host(host))
