@@ -123,6 +123,9 @@ GATE := test_upgrade.py::test_from_the_last_release_and_back test_load.py test_a
 	test_rollouts.py::test_with_a_window_an_edit_costs_at_most_one_request_in_500 \
 	test_rollouts.py::test_without_a_window_the_cost_ends_with_its_cause \
 	test_releases.py::test_one_canary_step_in_west_moves_none_of_easts_requests \
+	test_other_teams.py::test_a_denied_caller_gets_no_answer_through_the_route_of_another_namespace \
+	test_subsets.py::TestBookinfo::test_a_version_that_only_west_runs_gets_its_requests_by_both_names \
+	test_weights.py::test_five_per_cent_leave_two_pods \
 	test_mixed_names.py::test_calls_follow_the_annotation test_mixed_names.py::test_policies_answer_as_before_from_each_cluster \
 	game_day/test_game_day.py test_lost_cluster.py
 # The first seven rounds of this seed have 13 of the 18 kinds of events.

@@ -47,3 +47,24 @@ jobs:
         with:
           name: logs-${{ matrix.istio }}-${{ matrix.setup }}
           path: logs
+
+  test-istiod:
+    if: github.event_name != 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        istio: ["1.31.6", "1.32.2"]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests read released commits
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
+      - run: sudo apt-get update && sudo apt-get install --yes python3-venv
+      # The tests make network namespaces, which needs root.
+      - run: sudo env "PATH=$PATH" .ci/istiod ${{ matrix.istio }}

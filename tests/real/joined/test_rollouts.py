@@ -27,8 +27,11 @@ def allow(version):
     return tree
 
 
-def timeout(version):
-    rule = {"backendRefs": [{"name": LIMITED, "port": 80}], "timeouts": {"request": f"{5 + version}s"}}
+def header(version):
+    """Each *version* sets another value. A route that only delivers requests otherwise needs no window."""
+    edit = {"set": [{"name": "x-version", "value": str(version)}]}
+    filters = [{"type": "RequestHeaderModifier", "requestHeaderModifier": edit}]
+    rule = {"backendRefs": [{"name": LIMITED, "port": 80}], "filters": filters}
     spec = {"parentRefs": [shop.to_service(LIMITED) | {"port": 80}], "rules": [rule]}
     return named(f"{GATEWAY_API}/v1", "HTTPRoute", LIMITED) | {"spec": spec}
 
@@ -59,7 +62,7 @@ def routed(cluster):
     return conditions(cluster.get("service", LIMITED))[ROUTED]["status"]
 
 
-@pytest.mark.parametrize(("edit", "pods_in_east"), [(timeout, 1), (allow, 0)])
+@pytest.mark.parametrize(("edit", "pods_in_east"), [(header, 1), (allow, 0)])
 def test_with_a_window_an_edit_costs_at_most_one_request_in_500(both, edit, pods_in_east):
     east, west = both
     set_window(west, "10m")
