@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from peerd.derive.attachments.label_subsets import LabelSubset, LabelSubsets, label_keys
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.label_subsets import LabelSubset, LabelSubsets, label_keys
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels
 from peerd.derive.local.entry_facts import merged_labels

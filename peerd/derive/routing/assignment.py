@@ -8,8 +8,8 @@ from collections import defaultdict
 
 from msgspec.structs import replace
 
-from peerd.derive.attachments.label_subsets import LabelSubset
 from peerd.derive.attachments.routes import Area, TrafficObject
+from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context
 from peerd.derive.routing.steering_plan import SteeringPlan

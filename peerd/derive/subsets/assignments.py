@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from xxhash import xxh32_hexdigest
 
 from peerd.derive import labels
-from peerd.derive.attachments.label_subsets import LabelSubset, label_keys
 from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.label_subsets import LabelSubset, label_keys
 from peerd.derive.imports.imported_services import import_key
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY

@@ -1,6 +1,6 @@
 """What the subsets of one hostname get from each peer."""
 
-from peerd.derive.attachments.label_subsets import LabelSubset
+from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.labels import Labels
 from peerd.derive.names.generated_names import mirrored_name
 from peerd.derive.network.openings import Opening

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from peerd.derive.attachments.label_subsets import LabelSubset
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import Backend, TrafficObject
 from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.network.inbound import FIELD
 from peerd.derive.problems import keyed, some_of

@@ -117,6 +117,7 @@ def caller(both):
     ):
         run(east, v1=1)
         run(west, v1=2, v2=2)
+        time.sleep(PUSH)  # west announces the second Pod of a version only after a quiet time
         yield caller
     assert gateway_pods(east) == before, "a DestinationRule must replace no Pod of the gateway"
 
