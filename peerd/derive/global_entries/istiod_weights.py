@@ -4,7 +4,7 @@ istiod gives each local Pod the weight 1, so the weights of remote endpoints are
 Pods. This module also reports the steering that istiod's proxies cannot follow.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
@@ -31,21 +31,32 @@ def pods_of_mixed_names(
 ) -> Collection[str, Workload]:
     """Return, by uid, the Pods of peers on our network to which a mixed name gives another weight."""
 
-    def reweighted(ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Workload]:
-        """Return these Pods for one hostname. With the weight 0, a Pod leaves it."""
-        changed = {}
-        for peer in assignment.peers:
-            is_called = peer.is_direct and not peer.has_lower_priority
-            for pod, weight in split_weight(peer.weight, peer.pods, exact=True) if is_called else ():
-                if weight != pod.weight and (whole := ctx.get(flat, pod.uid)):
-                    services = tuple(to for to in whole.services if weight or to.service != key)
-                    changed[pod.uid] = msgspec.structs.replace(
-                        whole, capacity=weight or whole.capacity, services=services
-                    )
-        return changed
+    def reweighted(ctx: Context, uid: str, weights: Sequence[tuple[str, int]]) -> Workload | None:
+        """Return a Pod without the hostnames that give it the weight 0. The others share one entry."""
+        pod, left = ctx.get(flat, uid), {key for key, weight in weights if not weight}
+        if pod is None:
+            return None
+        services = tuple(entry for entry in pod.services if entry.service not in left)
+        capacity = max(weight for _, weight in weights) or pod.capacity
+        return msgspec.structs.replace(pod, capacity=capacity, services=services)
 
     mixed = engine.filter("mixed names that weigh Pods", (assignments,), lambda to: to.name.is_mixed)
-    return engine.derive_many("weighted Pods of mixed names", mixed, reweighted)
+    changed = engine.derive_many("weights of Pods in mixed names", mixed, _changed_weights)
+    by_pod = engine.index("such weights by Pod", changed, lambda key, _weight: key[:1])
+    return engine.derive("weighted Pods of mixed names", by_pod, reweighted)
+
+
+def _changed_weights(
+    _ctx: Context, key: str, assignment: LoadAssignment
+) -> dict[tuple[str, str], tuple[str, int]]:
+    """Return the hostname and the new weight of each direct Pod that gets one, by uid and hostname."""
+    return {
+        (pod.uid, key): (key, weight)
+        for peer in assignment.peers
+        if peer.is_direct and not peer.has_lower_priority
+        for pod, weight in split_weight(peer.weight, peer.pods, exact=True)
+        if weight != pod.weight
+    }
 
 
 class IstiodWeights:

@@ -23,7 +23,9 @@ CASES = {
     "failover": (FAR, notes(failover="north"), HERE, [HERE, {NORTH: 100}]),
     "outliers": (FAR, {}, HERE, [HERE, {WEST: 50, NORTH: 50}]),
     "flat-any": (FLAT, ANY, {EAST: 33, NORTH: 67}, [{EAST: 20, NEAR: 40, NORTH: 40}]),
-    "flat-weights": (FLAT, notes(weights="east=10,near=90"), HERE, [{EAST: 10, NEAR: 90}]),
+    "flat-weights": (FLAT, notes(weights="east=10,near=90"), {EAST: 10, NEAR: 90}, [{EAST: 10, NEAR: 90}]),
+    "small": (FAR, notes(weights="east=95,west=5"), {EAST: 95, WEST: 5}, [{EAST: 95, WEST: 5}]),
+    "flat-small": (FLAT, notes(weights="east=95,near=5"), {EAST: 95, NEAR: 5}, [{EAST: 95, NEAR: 5}]),
 }
 
 

@@ -104,6 +104,12 @@ def test_one_per_cent_holds_for_a_peer_with_three_service_accounts(count, weight
     assert mesh.percent()["west"] == 1
 
 
+def test_two_global_names_of_the_same_direct_pods_both_get_a_small_share():
+    mesh = weighted(twin(GLOBAL, annotations=FIVE), count=2, labels=GLOBAL, flat=True)
+    change(mesh, "west", twin(GLOBAL))
+    assert [mesh.percent(host)["west"] for host in (HOST, "twin.shop.mesh.internal")] == [5, 5]
+
+
 def test_the_examples_of_the_manual_are_right():
     page = (ROOT / "docs/reference/routing.md").read_text("utf-8")
     examples = re.findall(r"(?m)^\| (`.*`) \| (\d+), (\d+), (\d+) \| (.*) \|$", page)

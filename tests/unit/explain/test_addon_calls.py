@@ -142,8 +142,8 @@ def test_on_our_network_the_callers_zone_comes_before_the_weights(zone, west):
     assert all(to.share or to.reason != "no-endpoints" for to in step.destinations)
 
 
-@pytest.mark.parametrize(("weights", "west"), [("east=90,west=10", 0), ("east=60,west=40", 50)])
-def test_it_gives_the_shares_that_whole_pods_allow(weights, west):
+@pytest.mark.parametrize(("weights", "west"), [("east=90,west=10", 10), ("east=60,west=40", 40)])
+def test_it_gives_the_shares_of_weighted_pods(weights, west):
     steered = service("reviews", BY_RULE, ports=[HTTP], annotations={"peering.peerd.io/weights": weights})
     (step,) = (step for step in mesh_of([steered, OURS]).explain(ORDINARY).steps if step.destinations)
     assert {to.cluster: 100 * to.share for to in step.destinations} == {"east": 100 - west, "west": west}
