@@ -23,6 +23,7 @@ def recording(clusters, prefix, path):
     def read(role, watch):
         last = {}
         for event in (json.loads(line) for line in watch.stdout if line.endswith("\n")):
+            assert event["type"] != "ERROR", event
             name = event["object"]["metadata"]["name"]
             line = {
                 "cluster": role,
@@ -37,7 +38,8 @@ def recording(clusters, prefix, path):
         stack.callback(lambda: path.write_text("".join(f"{json.dumps(line)}\n" for line in lines)))
         for role, cluster in clusters.items():
             for plural, api in _APIS.items():
-                command = cluster.command("get", f"--raw=/{api}/namespaces/{NAMESPACE}/{plural}?watch=true")
+                url = f"/{api}/namespaces/{NAMESPACE}/{plural}?watch=true&resourceVersion=0"
+                command = cluster.command("get", f"--raw={url}")
                 watch = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
                 reader = threading.Thread(target=read, args=(role, watch))
                 reader.start()

@@ -75,9 +75,8 @@ def both(with_waypoints):
 @contextmanager
 def warm_caller(east, west, rate=RATE):
     with load.loading(east) as caller:
-        caller.begin(WAYS, 5)
+        caller.begin(WAYS, rate)
         until(lambda: caller.calls().answered_by(west), "west answers")
-        caller.send(WAYS, rate)
         time.sleep(5)  # connections open
         yield caller
 
@@ -100,6 +99,7 @@ def judged_steps(east, west, path):
     for title, part in zip(starts, steps, strict=True):
         print(f"\n{title}: west has {part.share(west):.0%} of {summary(part)}", end="")
     print(f"\nthe objects are in {path}", end="")
+    assert len(calls) > 0.95 * RATE * (times[-1] - times[0])
     assert len(calls.failed()) <= len(calls) / 500
     assert all(part.share(west) > 0.5 for part in steps)
 
