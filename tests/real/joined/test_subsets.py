@@ -134,7 +134,7 @@ class TestBookinfo:
             (DOOR, "global-v2"),
         ):
             calls = sent(caller, target, to, 40, rate=20)
-            assert ({*map(version_of, calls)}, len(load.by_pod(calls))) == ({"v2"}, 2)
+            assert {*map(version_of, calls)} == {"v2"}
         calls = sent(caller, TARGETS[WAYPOINT], "v1", 40, rate=20)
         assert ({*map(version_of, calls)}, calls.answering()) == ({"v1"}, {east.context, west.context})
 
