@@ -88,7 +88,8 @@ class RealCluster:
         (self.folder / f"mesh-{self.site.name}.yaml").write_text(text)
 
         def is_quiet():
-            assert all(cluster["syncStatus"] == "synced" for cluster in istiod.debug("clusterz"))
+            if any(cluster["syncStatus"] != "synced" for cluster in istiod.debug("clusterz")):
+                return False
             sizes.append(istiod.log.read_bytes().count(b"Push debounce stable"))
             return sizes[-_QUIET:] == sizes[-1:] * _QUIET
 

@@ -7,6 +7,7 @@ there, which east's own gateway must enforce for mixed names.
 from random import Random
 
 from peerd.derive.names.generated_names import service_entry_name
+from tests.conformance.denials.policies import SOURCE
 from tests.conformance.denials.route_differences import draw_route_differences
 from tests.support.builders.drafts import EAST, Draft
 from tests.support.builders.kube_objects import SYSTEM
@@ -79,6 +80,17 @@ class Surroundings:
         self.lab.add(EAST, "VirtualService", front, {"hosts": [self.lab.host(front)], "http": http})
         setup.traits["foreign route to"] = host
         setup.more_ways.append((host, self.lab.host(front)))
+        if self._chance.random() < 0.5:
+            self._judge_callers(setup)
+
+    def _judge_callers(self, setup):
+        """Let the app's first policy name callers. Each waypoint hides these, but few drawn policies ask."""
+        field = self._chance.choice(("principals", "namespaces", "serviceAccounts"))
+        rules = [{"from": [{"source": {field: self._chance.choice(SOURCE[field])}}]}]
+        action, drawn = self._chance.choice(("DENY", "DENY", "ALLOW")), setup.others[self._west][0]["spec"]
+        for tree in (*setup.others[EAST], *setup.others[self._west]):
+            if tree["spec"] == drawn:
+                tree["spec"] = {"action": action, "rules": rules, "targetRefs": drawn["targetRefs"]}
 
     def _add_egress(self, setup):
         setup.traits["guest may call"] = self._chance.random() < 0.5

@@ -42,6 +42,7 @@ def verdicts(path):
         each
         for seed, record in read(path).items()
         for way in WAYS
+        if way in record
         for each in judge(Batch(seed, way), record)
     ]
 

@@ -128,7 +128,7 @@ def expect_only_the_route_to_fail(east, west):
     assert (set(of_guest), set(of_owner)) == ({503}, {(200, west.context)})
 
 
-def test_a_pod_with_an_egress_policy_moves_no_mixed_name_and_does_not_reach_our_pods(team):
+def test_a_denied_caller_moves_no_mixed_name_and_does_not_pass_our_own_gateway(team):
     if team.is_flat:
         pytest.skip("ztunnels use our own gateway only beside other networks")
     east, west = team.east, team.west
