@@ -15,6 +15,7 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.waypoint_pairs import GuardedService
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.routed_pods import RoutedOffer
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -50,11 +51,13 @@ class Relays:
         audiences: Audiences,
         bridges: Collection[str, Bridge],
         *,
+        routed: Collection[str, RoutedOffer],
         count_endpoints: Callable[[Context, str], int],
         is_waypoint_down: Callable[[Context, ServiceInfo], bool],
     ) -> None:
         self._names, self._audiences, self._bridges = given.global_services, audiences, bridges
         self._count_endpoints, self._is_waypoint_down = count_endpoints, is_waypoint_down
+        self._routed = routed
         imports = (self._names.imports,) if given.settings.mode.has_mirrors else ()
         self.restricted = engine.filter(
             "restricted imports", imports, lambda to: to.service.protection.restricted
@@ -131,7 +134,7 @@ class Relays:
             return {}
         waypoint = ctx.get(self._names.scoped, scoped.waypoint)
         is_shared = waypoint is not None and waypoint.definition is not None
-        has_backends = ctx.get(self._names.routed.with_other_backends, service) is not None
+        has_backends = ctx.get(self._routed, service) is not None
         return (
             keyed([min(problems)])
             if is_shared or has_backends or self._count_endpoints(ctx, scoped.info.key)

@@ -116,15 +116,16 @@ class Summaries:
         self._with_sidecar = engine.index(
             "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
         )
+        self.routed = RoutedPods(engine, given, self.endpoints, self._has_working_waypoint)
         self.relays = Relays(
             engine,
             given,
             audiences,
             bridges.table,
+            routed=self.routed.table,
             count_endpoints=self.count_endpoints,
             is_waypoint_down=self.is_waypoint_down,
         )
-        self.routed = RoutedPods(engine, given, self.endpoints, self._has_working_waypoint)
         scoped = given.global_services.scoped
         self.table = engine.derive(
             "summaries",
