@@ -379,3 +379,21 @@ def test_only_the_closed_egress_of_the_owners_ingress_keeps_subsets_here(team, c
     )
     assert ("west v1" in mesh.reached(version="v1")) == (team == "other")
     assert code in mesh.east.codes(SERVICE)
+
+
+def test_a_peer_with_export_to_is_no_last_resort_while_our_waypoint_would_relay_to_it():
+    restricted = two_waypoints.reviews(**{"export-to": "east"})
+    east, _, ways = behind_waypoints(labelled(SERVER, VERSIONS["v2"]), of_west=[restricted])
+    assert ways == []
+    assert "export-to" in said(east)["SubsetHasNoEndpoint"]
+
+
+def test_an_empty_subset_without_requests_is_no_problem():
+    mesh = Versions("v1", "v1")
+    mesh.east.apply(put_all(route(v1=100, v2=0)))
+    assert (said(mesh.east), conditions(mesh.east)["Routed"].status) == ({}, "True")
+
+
+def test_too_many_groups_are_reported_also_with_one_key():
+    mesh = Versions(" ".join(f"v{number}" for number in range(SUBSET_GROUPS.value + 1)), "v1")
+    assert "TooManyPodGroups" in mesh.east.codes(SERVICE)
