@@ -48,7 +48,7 @@ class Upstream:
 
 def upstream(config: Any, assignment: Any, clusters: dict[str, Any]) -> Upstream:
     """*clusters* are all that this Envoy has, by name. Those of its tunnels check the identities."""
-    endpoints = []
+    endpoints = {}
     for group in assignment.endpoints:
         place = f"{group.locality.region}/{group.locality.zone}/{group.locality.sub_zone}".rstrip("/")
         for member in group.lb_endpoints:
@@ -63,8 +63,10 @@ def upstream(config: Any, assignment: Any, clusters: dict[str, Any]) -> Upstream
                 accepted = _identities(socket)
             cluster = dict(metadata["istio"].items()).get("workload", "").rpartition(";")[2]
             weight, healthy = member.load_balancing_weight.value, member.health_status <= 1
-            endpoints.append(Endpoint(target, weight, way, accepted, cluster, place, group.priority, healthy))
-    return Upstream(tuple(sorted(endpoints)), config)
+            # Envoy keeps the first of equal addresses. Within a locality, sorting would hide which that is.
+            endpoint = Endpoint(target, weight, way, accepted, cluster, place, group.priority, healthy)
+            endpoints.setdefault((target, way, place), endpoint)
+    return Upstream(tuple(sorted(endpoints.values())), config)
 
 
 def _socket(config: Any, labels: dict[str, str]) -> Any:
