@@ -85,6 +85,8 @@ class Demands:
         pods = [LocalPod(pod, to) for to in endpoints if (pod := ctx.get(self._given.inputs.pods, to.uid))]
         # Sidecars need no route to call a peer on our network, or one with a bridge.
         for_envoys = ctx.same(self._called_by_envoys) or has_direct or any(to.bridged for to in weighted)
+        # An ordinary name gets these entries in advance if it can, so another team's route changes nothing.
+        for_envoys = for_envoys or (name.is_ordinary and all(port for port, _ in info.port_names))
         demand = Demand(
             host=host,
             service=info,

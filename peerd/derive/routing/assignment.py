@@ -95,6 +95,7 @@ class NameFacts(Record, frozen=True):
     in_local_mirror: bool  # its detour does lead to them, through our own gateway
     istiod_has_local_mirror: bool
     subsets: tuple[LabelSubset, ...] = ()  # by Pod labels. They divide each peer's weight (derive/subsets)
+    is_steered: bool = False  # also by a `min-ready` that is met, which has no `plan`
     local_weights: LocalWeights = LocalWeights()
 
     @property

@@ -73,6 +73,7 @@ class LoadAssignments:
         self._routes = engine.index("routes of imports by name", unusual, lambda key, _route: key[:1])
         joined = (
             tables.routing.plans,
+            tables.steering.table,
             tables.hop.names,
             tables.override_routes,
             targets,
@@ -137,7 +138,7 @@ class LoadAssignments:
         own = info if info and info.source == SERVICE else None
         serves = tables.routing.local_state(ctx, service, key) is Reason.SERVING
         plan, flags = ctx.same(tables.routing.plans), ctx.get(given.inputs.istiod, ONLY)
-        config = given.mesh.of(ctx).config
+        config, policy = given.mesh.of(ctx).config, ctx.same(tables.steering.table)
         request = request if serves else None
         merged = request.service if request else own  # the Service whose Pods istiod merges with the peers
         attached = tuple(names.traffic.of(ctx, merged, name.host)) if merged else ()
@@ -181,6 +182,7 @@ class LoadAssignments:
             selects_entries=flags is None or all(istiod.selects_entries for istiod in flags.istiods),
             preference=tables.preferences.of(ctx, name, own, plan, is_mixed=request is not None),
             plan=plan,
+            is_steered=plan is not None or (policy is not None and policy.binds_us),
             hop=self._hop_facts(ctx, name) if ctx.same(tables.hop.names) else None,
             override_routes=ctx.same(tables.override_routes) or (),
             is_mixed=request is not None,

@@ -143,7 +143,7 @@ def _unusable_ports(name: NameFacts, to: Import, route: Route) -> ZtunnelAssignm
     theirs = {port.number for port in to.service.ports}
     ports = () if name.has_waypoint else name.ports
     missing = tuple(port for port in ports if port not in theirs)
-    is_steered = name.plan is not None and route.is_called
+    is_steered = name.is_steered and route.is_called
     return ZtunnelAssignment(
         missing_ports=() if is_steered else missing,
         failing_ports=missing if is_steered else (),

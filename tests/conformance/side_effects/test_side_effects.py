@@ -19,6 +19,7 @@ from tests.support.builders.drafts import EAST
 FIRST = int(os.environ.get("PEERD_TEST_SEED") or 0)
 SEEDS = range(FIRST, FIRST + int(os.environ.get("PEERD_TEST_MESHES", "100")))
 ONLY_AN_UNREADY_POD = 20202  # a peer without Pods gains one, which a NetworkPolicy closes to its gateway
+MET_MIN_READY, EXACT_WEIGHTS = 5093, 5173  # with a new port, and with another team's ingress
 
 
 def one_more_pod(mesh, site, _random):
@@ -81,6 +82,6 @@ def side_effects(seed):
             yield f"{what} leaves {[key for key in now | state if now.get(key) != state.get(key)]} behind"
 
 
-@pytest.mark.parametrize("seed", sorted({*SEEDS, ONLY_AN_UNREADY_POD}))
+@pytest.mark.parametrize("seed", sorted({*SEEDS, MET_MIN_READY, EXACT_WEIGHTS, ONLY_AN_UNREADY_POD}))
 def test_an_edit_has_no_side_effect(seed):
     assert list(side_effects(seed)) == []

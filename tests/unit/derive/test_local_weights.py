@@ -143,7 +143,7 @@ def test_an_entry_belongs_to_its_ready_pod_and_has_its_names_for_metrics():
     tree = kube_objects.pod("one", "reviews", "10.9.0.1", account="books", node="n")
     tree["metadata"] |= {"uid": "1234", "labels": {"app": "reviews", "version": "v2"}}
     mesh = weighted(put("Pod", tree), pod("two", "reviews", "10.9.0.2", ready=False), count=0)
-    (entry,) = entries(mesh).values()
+    entry, _ = entries(mesh).values()
     assert entry["metadata"]["ownerReferences"] == [
         {"apiVersion": "v1", "kind": "Pod", "name": "one", "uid": "1234"}
     ]
@@ -178,7 +178,7 @@ def test_a_fault_of_the_peer_changes_no_entry_and_one_more_of_many_pods_only_its
     mesh.probed("west", FAILING)
     assert (entries(mesh), mesh.percent()) == (before, {"east": 100})
     scale(mesh, "east", 11)
-    assert sum(tree != before.get(key) for key, tree in entries(mesh).items()) == 1
+    assert sum(tree != before.get(key) for key, tree in entries(mesh).items()) == 2
 
 
 def test_another_service_of_the_same_pods_gets_no_entry():
@@ -240,16 +240,16 @@ def test_a_pod_with_a_sidecar_keeps_the_shares_rounded():
 
 
 def test_over_the_limit_the_namespace_that_needs_most_is_rounded(monkeypatch):
-    monkeypatch.setattr(weighted_pods, "LOCAL_WEIGHT_ENTRIES", LOCAL_WEIGHT_ENTRIES._replace(value=7))
+    monkeypatch.setattr(weighted_pods, "LOCAL_WEIGHT_ENTRIES", LOCAL_WEIGHT_ENTRIES._replace(value=14))
     mesh, names = weighted(), [f"app{number}" for number in range(6)]
     for number, name in enumerate(names):
         tenant = (
-            service(name, BY_RULE, namespace="greedy", annotations=FIVE),
+            service(name, BY_RULE, ports=[HTTP], namespace="greedy", annotations=FIVE),
             pod(name, name, f"10.9.0.{number + 1}", namespace="greedy"),
         )
         mesh.east.apply(tenant)
         change(mesh, "west", *tenant)
-    assert (len(entries(mesh)), mesh.percent()["west"]) == (7, 5)
+    assert (len(entries(mesh)), mesh.percent()["west"]) == (14, 5)
     assert sum("WeightsAreRounded" in mesh.east.codes(f"Service/greedy/{name}") for name in names) == 2
 
 
