@@ -156,6 +156,10 @@ def test_a_subset_follows_the_order_of_failover_and_uses_a_drained_peer_last():
     assert mesh.reached(version="v2") == {"north v2": 100}
 
 
+def test_a_global_name_that_our_pods_serve_keeps_its_subset_here_on_one_network():
+    assert Versions("v1", "v1", host=HOST, flat=True).reached(version="v1") == {"east v1": 100}
+
+
 def test_weights_hold_within_a_subset():
     mesh = Versions("v1 v2", "v1 v2", annotations=notes(weights="east=25,west=75"))
     assert mesh.reached(version="v2") == {"east v2": 25, "west v2": 75}
@@ -378,7 +382,7 @@ def test_only_the_closed_egress_of_the_owners_ingress_keeps_subsets_here(team, c
         )
     )
     assert ("west v1" in mesh.reached(version="v1")) == (team == "other")
-    assert code in mesh.east.codes(SERVICE)
+    assert {"SubsetLacksPeer", "NetworkPolicyFailsCalls"} & {*mesh.east.codes(SERVICE)} == {code}
 
 
 def test_a_peer_with_export_to_is_no_last_resort_while_our_waypoint_would_relay_to_it():
