@@ -80,7 +80,7 @@ def test_a_neighbour_of_a_refused_job_may_call(policies, monkeypatch):
     assert is_refused(mixed(*policies, JOB, WEB), "web")
 
 
-@pytest.mark.provokes(WARNING)
+@pytest.mark.provokes("NetworkPolicyStopsLocalCalls")
 def test_a_caller_needs_the_right_to_all_pods_because_the_gateway_chooses_any():
     first, second = (to_namespace("shop", version=each) for each in ("v1", "v2"))
     mesh = mixed(egress("", TO_GATEWAY, first), JOB, server(2))

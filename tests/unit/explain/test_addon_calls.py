@@ -100,9 +100,9 @@ def test_a_stand_in_without_pods_leads_back_to_ours():
     both = [*GUARDED, labelled(waypoint()[1], BY_RULE)]
     mesh = Mesh(mode=RunMode.ADDON, east=[CLIENT, OURS, *both, waypoint(ready=False)[2]], west=both)
     mesh.clusters["east"].apply([link("west", network="west")])
-    mesh.clusters["east"].pull("west", mesh.clusters["west"])
+    mesh.clusters["east"].pull("istio-remote-peer-west", mesh.clusters["west"])
     mesh.link_back("west")
-    mesh.clusters["east"].pull("west", mesh.clusters["west"])
+    mesh.clusters["east"].pull("istio-remote-peer-west", mesh.clusters["west"])
     steps = mesh.explain(ORDINARY).steps
     assert [(step.cluster, step.result) for step in steps if step.kind == "pods"] == [("east", "ok")]
 
