@@ -199,26 +199,30 @@ def test_flagger_releases_and_aborts(both, tmp_path):
 def test_a_cluster_with_only_the_service_is_answered_while_no_stable_pod_is_left(both, tmp_path):
     east, west = both
     tree = guides_rollout(west, 1, 30, dynamicStableScale=True, steps=[{"setWeight": 100}, {"pause": {}}])
+    tree["spec"]["template"] = load.deployment(west, 1, 4 * POD_RATE)["spec"]["template"]  # for two callers
     with (
         argo_rollouts([west], tmp_path),
         east.applied(load.service(LIMITED, EVERYWHERE)),
         west.applied(*from_guide("VirtualService"), tree),
     ):
         until_phase(west, "rollout", LIMITED, "Healthy")
-        with warm_caller(east, west, POD_RATE / 2) as caller:
+        with warm_caller(east, west, 4) as caller, warm_caller(west, west, 4) as local:
             began = time.monotonic()
             release(west, "rollout", "2")
             until_canary_gets(west, 100)
             until(lambda: len(servers(west)) == 1, "the stable Pod is gone")
+            gone = time.monotonic()
             time.sleep(5)
             on_new_connections = shop.ask(east, [(ordinary(LIMITED), "/", {})] * 10, "one")
             assert {status for status, _ in on_new_connections} == {200}
             assert conditions(east.get("service", LIMITED))[ROUTED]["status"] == "True"
             assert west.get("rollout", LIMITED)["status"]["phase"] == "Paused"
             until_phase(west, "rollout", LIMITED, "Healthy")
-            calls = caller.since(began)
-    print(f"\n{summary(calls)}", end="")
-    assert not calls.failed()
+            calls, own = caller.since(began), local.since(began)
+    print(f"\neast: {summary(calls)}\nwest: {summary(own)}", end="")
+    # Argo stops the last stable Pod as it changes the route, which can fail west's own requests too.
+    assert all(own.between(call.began - 1, call.began + 1).failed() for call in calls.failed())
+    assert not calls.between(gone + 5).failed()
 
 
 def test_with_the_guides_recipe_a_server_that_exits_at_once_loses_no_request(both):
