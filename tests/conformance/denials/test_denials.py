@@ -1,7 +1,7 @@
 """What a cluster refuses at home never reaches its Pods from a peer. What it admits passes, or it says why.
 
 `PEERD_TEST_BATCHES=41-60` tries other set-ups, and `PEERD_TEST_RECORD=1` writes `answers.json.xz` anew. Both
-need PEERD_TEST_ISTIO. `answers-0.6.0.json.xz` was recorded in the same way with that release.
+need PEERD_TEST_ISTIO. `answers-0.6.0.json.xz` and `answers-0.8.0.json.xz` were recorded with those releases.
 """
 
 import json
@@ -138,3 +138,8 @@ def test_the_judge_finds_the_holes_of_an_earlier_release():
     assert any(
         rows <= {"method", "host"} and way == UNEQUAL and to == ("backend", "both") for rows, way, to in found
     )
+
+
+def test_the_judge_finds_that_a_foreign_route_passed_a_deny_in_0_8_0():
+    holes = [to for to in verdicts(HERE / "answers-0.8.0.json.xz") if to.kind == HOLE]
+    assert {to.question.via.partition(".")[2] for to in holes} == {"lab.svc.cluster.local"}
