@@ -75,7 +75,9 @@ class Surroundings:
 
     def _add_foreign_route(self, setup, host):
         front = f"to-{setup.app}"
-        self.lab.service(EAST, front, {"istio.io/use-waypoint": "waypoint"})
+        # Batches share an API server, so a name must have the same address in each.
+        address = f"10.97.203.{int(setup.app.rpartition('-')[2]) + 1}"
+        self.lab.service(EAST, front, {"istio.io/use-waypoint": "waypoint"}, clusterIP=address)
         http = [{"route": [{"destination": {"host": host, "port": {"number": 80}}}]}]
         self.lab.add(EAST, "VirtualService", front, {"hosts": [self.lab.host(front)], "http": http})
         setup.traits["foreign route to"] = host
