@@ -2,7 +2,7 @@
 
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
-from peerd.model.keys import HEALTH_CHECKS, REDIRECTION, TLS_MODE
+from peerd.model.keys import HEALTH_CHECKS, REDIRECTION, REGISTRATION_GROUP, TLS_MODE
 from peerd.model.kube.istio import WorkloadEntry
 
 
@@ -23,8 +23,9 @@ def runs_sidecar(entry: WorkloadEntry, *, has_istiod: bool) -> bool:
         return labels.has_sidecar(own)
     if REDIRECTION.read(entry.metadata) == "enabled":
         return False
-    has_ip = parse_address(entry.spec.address) is not None
-    return labels.speaks_hbone_itself(own) or (has_ip and bool(entry.spec.service_account))
+    if labels.speaks_hbone_itself(own):
+        return bool(entry.spec.service_account or REGISTRATION_GROUP.read(entry.metadata))
+    return bool(entry.spec.service_account) and parse_address(entry.spec.address) is not None
 
 
 def is_healthy(entry: WorkloadEntry, *, has_istiod: bool) -> bool:

@@ -11,6 +11,7 @@ clusters:
         workloadSelector: {labels: {app: legacy}}
     - WorkloadEntry shop/vm-1:
         labels: {app: legacy, networking.istio.io/tunnel: http, solo.io/service-scope: global}
+        annotations: {ambient.istio.io/redirection: enabled}
         address: 10.20.0.1
         serviceAccount: legacy
     - Pods shop/legacy: 1

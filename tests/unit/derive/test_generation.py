@@ -227,11 +227,8 @@ def test_a_service_without_selector_has_no_local_endpoints():
 @pytest.mark.provokes("RemoteEndpointsLeftOut")
 def test_a_global_service_entry_keeps_its_own_endpoints():
     """The global name gets no remote endpoints, because the hosts of the user's entry would get them too."""
-    spec, ztunnel = (
-        {"address": "10.1.0.9", "ports": {"http": 9090}},
-        {"ambient.istio.io/redirection": "enabled"},
-    )
-    machine = manifest("WorkloadEntry", "vm", spec, labels={"app": "db"}, annotations=ztunnel)
+    labels = {"app": "db", "networking.istio.io/tunnel": "http"}
+    machine = manifest("WorkloadEntry", "vm", {"address": "10.1.0.9", "ports": {"http": 9090}}, labels=labels)
     own = [user_entry("db", "db.example.org"), pod("db-1", "db", "10.1.0.1"), machine]
     east = beside(*own)
     (entry,) = entries(east).values()
