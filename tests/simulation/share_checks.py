@@ -56,16 +56,13 @@ class ShareChecks(Checks):
         return _share(self._groups(viewer, steering, {each: pods[each] for each in left}), left, steering)
 
     def _steering(self, viewer, author, name):
-        """Weights for a cluster without a link are ignored, unless they come from a peer and name it."""
+        """A cluster without a link counts as dead. If the weights omit their author, that gets its share."""
         steering = self.truth.steering.get((author, name))
-        if steering is None or (author != viewer and author in steering.weights):
+        if steering is None or author in steering.weights:
             return steering
-        if {each for each, weight in steering.weights.items() if weight} <= {
-            viewer,
-            *self.truth.links[viewer],
-        }:
-            return steering
-        return replace(steering, weights={}) if steering.failover or steering.min_ready else None
+        known = {viewer, *self.truth.links[viewer]}
+        unlinked = sum(weight for each, weight in steering.weights.items() if each not in known)
+        return replace(steering, weights=steering.weights | {author: unlinked}) if unlinked else steering
 
     def _reachable_pods(self, viewer, cluster, name):
         """The first version of peerd sends no Pods to a cluster on its network."""
