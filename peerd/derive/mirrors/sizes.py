@@ -7,6 +7,7 @@ no other peer can push them out.
 
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -38,6 +39,14 @@ class _PodPurpose(IntEnum):
     NEEDED = 0  # one for each identity of the peer, or for each of its Pods on our network
     RETRY = 1  # for the identities of other clusters, which a retry of the local hop may reach
     WEIGHT = 2  # further Pods or addresses, which only raise the peer's weight
+    SUBSETS = 3  # those that have the labels of its versions
+
+
+class _Needs(NamedTuple):
+    """For what Envoys need further Pods under one hostname."""
+
+    spreading: bool
+    subsets: bool
 
 
 _PURPOSES = tuple(_PodPurpose)  # a loop over the class itself is slow
@@ -66,14 +75,15 @@ class MirrorSizes:
 
     def _by_peer(
         self, ctx: Context, key: str, wanted: LoadAssignment
-    ) -> dict[tuple[str, str], tuple[MirroredAssignment, bool]]:
-        """Split a hostname's assignment by mirrored peer, and add whether its requests may be spread."""
-        may_spread = self._may_spread(ctx, wanted)
-        return {key: (each, may_spread) for key, each in mirrored_assignments_of(ctx, key, wanted).items()}
+    ) -> dict[tuple[str, str], tuple[MirroredAssignment, _Needs]]:
+        """Split a hostname's assignment by mirrored peer, and add what Envoys need."""
+        needs = self._needs(ctx, wanted)
+        return {key: (each, needs) for key, each in mirrored_assignments_of(ctx, key, wanted).items()}
 
-    def _may_spread(self, ctx: Context, wanted: LoadAssignment) -> bool:
-        """Return whether spreading.py may add a Pod to this hostname's mirrors. A global name has entries."""
-        return wanted.name.is_ordinary and ctx.same(self._called_by_envoys) is not None
+    def _needs(self, ctx: Context, wanted: LoadAssignment) -> _Needs:
+        """Return what later stages may add to this hostname's mirrors. A global name has entries instead."""
+        name, is_called = wanted.name, ctx.same(self._called_by_envoys) is not None
+        return _Needs(name.is_ordinary and is_called, name.is_ordinary and bool(name.subsets))
 
     def _within_limit(self, ctx: Context, _key: str, wanted: LoadAssignment) -> LoadAssignment:
         """Return a hostname's assignment, computed again with fewer Pods if a mirror is over its limit."""
@@ -82,15 +92,11 @@ class MirrorSizes:
         caps = {peer.link: ctx.get(self._caps, peer.link) for peer in wanted.peers if peer.is_mirrored}
         if (target := wanted.name.target) is None or not any(caps.values()):
             return wanted
-        facts, may_spread = [peer.facts for peer in wanted.peers], self._may_spread(ctx, wanted)
-        return assign_load(
-            wanted.name, facts, lambda peer: _fit(target, peer, caps[peer.link], may_spread=may_spread)
-        )
+        facts, needs = [peer.facts for peer in wanted.peers], self._needs(ctx, wanted)
+        return assign_load(wanted.name, facts, lambda peer: _fit(target, peer, caps[peer.link], needs))
 
 
-def _fit(
-    target: MirrorTarget, peer: PeerAssignment, caps: _Caps | None, *, may_spread: bool
-) -> PeerAssignment:
+def _fit(target: MirrorTarget, peer: PeerAssignment, caps: _Caps | None, needs: _Needs) -> PeerAssignment:
     """Return *peer* with its Pods, identities and weights cut to *caps*, the bytes that one Service may have.
 
     A peer behind a gateway whose identities do not all fit gets no calls.
@@ -98,17 +104,17 @@ def _fit(
     if caps is None:
         return peer
     pod_size = _bytes_per_pod(target, peer)
-    needed, retry_identities, extra = (
+    needed, retry_identities, extra, for_subsets = (
         min(pods, caps[purpose] // pod_size) if purpose in caps else pods
-        for purpose, pods in zip(_PURPOSES, _pod_counts(peer, may_spread=may_spread), strict=True)
+        for purpose, pods in zip(_PURPOSES, _pod_counts(peer, needs), strict=True)
     )
     if len(peer.hop.retry_identities) > retry_identities:
         peer = replace(peer, hop=replace(peer.hop, retry_identities=()))
     if peer.is_direct:
         peer = replace(peer, pods=peer.pods[:needed])
-    if (
-        _pod_counts(peer, may_spread=may_spread)[_PodPurpose.NEEDED] > needed
-    ):  # with some identities missing, calls would fail at random
+    counts = _pod_counts(peer, needs)
+    peer = peer.with_envoy(has_room_for_subsets=counts[_PodPurpose.SUBSETS] <= for_subsets)
+    if counts[_PodPurpose.NEEDED] > needed:  # with some identities missing, calls would fail at random
         peer = replace(peer, weight=0, has_room=False, hop=replace(peer.hop, balances=False))
         return peer.with_envoy(weight=0, sidecar_weight=0)
     sidecars = min(peer.envoy.sidecar_weight, 1 + (extra // 2 if peer.weight else extra))
@@ -117,23 +123,27 @@ def _fit(
     return peer.with_envoy(weight=min(most, peer.envoy.weight), sidecar_weight=sidecars)
 
 
-def _pod_counts(peer: PeerAssignment, *, may_spread: bool) -> tuple[int, int, int]:
+def _pod_counts(peer: PeerAssignment, needs: _Needs) -> tuple[int, int, int, int]:
     """Return how many mirrored Pods one Service of a peer needs for each `_PodPurpose`.
 
-    A further address in an EndpointSlice counts as a Pod. With *may_spread*, Envoys need one more Pod, and
-    a second one while they renew their connections.
+    A further address in an EndpointSlice counts as a Pod. To spread requests, Envoys need one more Pod, and
+    a second one while they renew their connections. Each version needs these again, and a copy with labels.
     """
     for_sidecars = 1 + len(peer.envoy.sidecar_pods) if peer.envoy.sidecar_pods and not peer.is_direct else 0
-    for_envoys = int(peer.envoy.may_pass_peer_routes)
-    if may_spread and peer.envoy.is_eligible and not peer.is_direct:
-        for_envoys += 2 if peer.facts.imported.service.renewed_parts else 1
-    extra = max(0, max(peer.weight, peer.envoy.weight) - peer.min_pods) + max(
-        0, peer.envoy.sidecar_weight - 1
-    )
+    service, for_envoys = peer.facts.imported.service, int(peer.envoy.may_pass_peer_routes)
+    for_spreading = 2 if service.renewed_parts else 1
+    if needs.spreading and peer.envoy.is_eligible and not peer.is_direct:
+        for_envoys += for_spreading
+    if peer.is_direct:
+        labelled = max(len(peer.pods), peer.ready_pods)  # a standby can be a subset's last resort
+    else:
+        labelled = len(service.groups.groups) * (1 + for_spreading)
+    weight = max(peer.weight, peer.envoy.weight)
     return (
         peer.min_pods - len(peer.hop.retry_identities) + for_sidecars + for_envoys,
         len(peer.hop.retry_identities),
-        extra,
+        max(0, weight - peer.min_pods) + max(0, peer.envoy.sidecar_weight - 1),
+        2 * labelled if needs.subsets else 0,
     )
 
 
@@ -177,13 +187,13 @@ def _text_bytes(pod: Workload) -> int:
     )
 
 
-def _sizes(_key: tuple[str, str], wanted: tuple[MirroredAssignment, bool]) -> list[tuple[_Group, int]]:
+def _sizes(_key: tuple[str, str], wanted: tuple[MirroredAssignment, _Needs]) -> list[tuple[_Group, int]]:
     """Return the bytes that one Service needs in a peer's mirror, by link, purpose and size class."""
-    mirrored, may_spread = wanted
+    mirrored, needs = wanted
     peer, pod_size = mirrored.peer, _bytes_per_pod(mirrored.target, mirrored.peer)
     sizes = (
         (purpose, pods * pod_size)
-        for purpose, pods in zip(_PURPOSES, _pod_counts(peer, may_spread=may_spread), strict=True)
+        for purpose, pods in zip(_PURPOSES, _pod_counts(peer, needs), strict=True)
         if pods
     )
     return [((peer.link, purpose, size.bit_length()), size) for purpose, size in sizes]
@@ -235,4 +245,6 @@ def _report(_ctx: Context, link: str, caps: _Caps) -> dict[str, Diagnostic]:
         return keyed([AddonProblem.MirrorIsFull(*where, pods[_PodPurpose.NEEDED])])
     if _PodPurpose.WEIGHT in pods:
         return keyed([AddonProblem.MirrorTooLarge(*where, MIRROR_PODS.value, pods[_PodPurpose.WEIGHT])])
-    return keyed([AddonProblem.RetriesLackAccounts(*where, pods[_PodPurpose.RETRY])])
+    if _PodPurpose.RETRY in pods:
+        return keyed([AddonProblem.RetriesLackAccounts(*where, pods[_PodPurpose.RETRY])])
+    return {}  # each Service reports that its subsets lack the peer

@@ -169,6 +169,7 @@ class EnvoyAssignment(Record, frozen=True):
     sidecar_weight: int = 0
     entry: EntryAssignment | None = None
     keeps_locality: bool = True  # false where locality load balancing would override the weights
+    has_room_for_subsets: bool = True  # its mirror can hold the Pods with the labels of its versions
 
 
 class HopAssignment(Record, frozen=True):

@@ -14,7 +14,7 @@ from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, NameFacts, PeerA
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.derive.subsets.records import Obstacle, SubsetAddress
-from peerd.limits import NETWORK_POLICY_DROPS
+from peerd.limits import MIRROR_PODS, NETWORK_POLICY_DROPS
 from peerd.model.bridge import Way
 from peerd.model.keys import CLUSTER, INGRESS_USE_WAYPOINT
 
@@ -54,6 +54,11 @@ class SubsetObstacles:
         is_listed = (peer.is_mirrored and peer.has_room) or not name.is_ordinary
         if not (peer.envoy.is_eligible and is_listed and name.istiod_has_flags and peer.identities):
             yield Obstacle("waypoints and ingress gateways do not call it for this Service", _OTHER_PROBLEMS)
+        if not peer.envoy.has_room_for_subsets:
+            yield Obstacle(
+                f"its mirror has reached the limit {MIRROR_PODS.name}",
+                "share fewer Services or versions there",
+            )
         if not name.is_ordinary and any(subset.area.cluster for subset in name.subsets):
             yield Obstacle(
                 "istiod takes all endpoints of a global name for those of this cluster",

@@ -4,7 +4,8 @@ from collections import Counter
 
 import pytest
 
-from peerd.limits import SUBSET_GROUPS, SUBSET_LABELS
+from peerd.derive.mirrors import sizes
+from peerd.limits import MIRROR_PODS, SUBSET_GROUPS, SUBSET_LABELS
 from peerd.model.address import Locality, ip_text
 from peerd.model.changes import PortOverrideChange, ProbeChange
 from peerd.model.gateway_config import PAST_WAYPOINT
@@ -401,3 +402,13 @@ def test_an_empty_subset_without_requests_is_no_problem():
 def test_too_many_groups_are_reported_also_with_one_key():
     mesh = Versions(" ".join(f"v{number}" for number in range(SUBSET_GROUPS.value + 1)), "v1")
     assert "TooManyPodGroups" in mesh.east.codes(SERVICE)
+
+
+@everywhere
+def test_the_versions_of_one_peer_do_not_take_its_mirror_over_the_limit(flat, monkeypatch):
+    monkeypatch.setattr(sizes, "MIRROR_PODS", MIRROR_PODS._replace(value=20))
+    mesh = Versions("v1", " ".join(f"v{number}" for number in range(1, 13)), "v1", flat=flat)
+    assert sum(key[:2] == ("west", "pods") for key in mesh.east.mirrored) <= 20
+    assert mesh.reached(version="v1") == {"east v1": 50, "north v1": 50}
+    assert "west v12" in mesh.reached()
+    assert "mirror_pods" in said(mesh.east)["SubsetLacksPeer"]
