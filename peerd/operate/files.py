@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model import keys
 from peerd.model.documents import write_yaml
 from peerd.model.keys import GATEWAY_ACCOUNT, PREFERRED_SERVICE_TYPE, TRUST_DOMAIN
@@ -69,17 +70,20 @@ def item(tree: Mapping[str, Any]) -> dict[str, Any]:
     account = notes.pop(GATEWAY_ACCOUNT.name, "")
     if not account:
         notes[GATEWAY_ACCOUNT.name] = ""  # without this, the chart would write its default service account
-    address = (spec.get("addresses") or [{}])[0]
-    ports = (each["port"] for each in spec.get("listeners") or () if each["name"] == XDS_LISTENER)
-    port = next(ports, XDS_PORT)
+    address, *more = spec.get("addresses") or [{}]
+    listeners = spec.get("listeners") or ()
+    port = next((each["port"] for each in listeners if each["name"] == XDS_LISTENER), XDS_PORT)
+    data_port = next((each["port"] for each in listeners if each.get("protocol") == "HBONE"), HBONE_PORT)
     entry = {
         "name": metadata["name"],
         "cluster": marks.get(keys.CLUSTER, ""),
         "network": marks.get(keys.NETWORK, ""),
         "addressType": address.get("type", "IPAddress"),
         "address": address.get("value", ""),
+        "moreAddresses": more,
         "preferredDataplaneServiceType": notes.pop(PREFERRED_SERVICE_TYPE.name, ""),
         "nodeport": port if port != XDS_PORT else 0,
+        "dataPort": data_port if data_port != HBONE_PORT else 0,
         "trustDomain": notes.pop(TRUST_DOMAIN.name, ""),
         "region": marks.get(keys.REGION, ""),
         "zone": marks.get(keys.ZONE, ""),

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
 from peerd.operate import files
@@ -63,14 +62,5 @@ def _with_link(remote: Values, gateway: Tree) -> Values:
     """Add a link to the value `remote`, unless `--values` has its own link to that cluster."""
     items = list(remote.get("items") or ()) if remote.get("create") else []
     if all(each["cluster"] != label(gateway, keys.CLUSTER) for each in items):
-        items.append(_item(gateway))
+        items.append(files.item(gateway) | {"namespace": gateway["metadata"]["namespace"]})
     return {"create": True, "items": items}
-
-
-def _item(gateway: Tree) -> Values:
-    item = files.item(gateway) | {"namespace": gateway["metadata"]["namespace"]}
-    if more := gateway["spec"]["addresses"][1:]:
-        item["moreAddresses"] = more
-    if (port := gateway["spec"]["listeners"][0]["port"]) != HBONE_PORT:
-        item["dataPort"] = port
-    return item
