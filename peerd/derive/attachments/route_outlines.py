@@ -22,7 +22,7 @@ from peerd.derive.attachments.route_effects import (
 from peerd.derive.attachments.routes import TrafficObject, spelt
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context
-from peerd.derive.local.services import SERVICE_ENTRY, service_of_ordinary
+from peerd.derive.local.services import SERVICE_ENTRY, alias_target, service_of_ordinary
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
@@ -158,9 +158,7 @@ class OutlineBuilder:
         return exists and not self._alias_of(host) and self._ctx.get(self._shared, key) is None
 
     def _alias_of(self, host: str) -> str:
-        """Return the target of an ExternalName, or ""."""
-        service = self._ctx.get(self._inputs.services, service_of_ordinary(host, self._domain))
-        return "" if service is None else service.spec.external_name.rstrip(".")
+        return alias_target(self._ctx, self._inputs.services, host, self._domain)
 
     def _digest(self, tree: object) -> int:
         return hash_of(spelt(tree, self._info.object.namespace, self._domain))

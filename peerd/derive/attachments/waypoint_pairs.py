@@ -20,7 +20,7 @@ from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames
-from peerd.derive.local.services import ServiceInfo, hostname, service_of_ordinary
+from peerd.derive.local.services import ServiceInfo, alias_target, hostname
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.limits import ROUTE_PARENTS, hit
@@ -346,8 +346,7 @@ class WaypointPairs:
 
     def _resolved(self, ctx: Context, host: str) -> str:
         """Return the target of an ExternalName, or else *host*."""
-        service = ctx.get(self._inputs.services, service_of_ordinary(host, self._settings.domain))
-        return ("" if service is None else service.spec.external_name.rstrip(".")) or host
+        return alias_target(ctx, self._inputs.services, host, self._settings.domain) or host
 
 
 def service_digest(name: str) -> int:

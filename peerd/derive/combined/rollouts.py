@@ -109,9 +109,8 @@ class Rollouts:
         own = ctx.get(self._pairs.table, scoped.info.key)
         if own is not None and peer.service.waypoint and (seconds := self.window(ctx, own.info)):
             parents = {each.service for each in told.route_parents} - {own.enforcement.service}
-            is_equal = self._pairs.as_owner(
-                ctx, scoped, peer.origin.peer, peer.service, parents
-            ).is_equal and (own.enforcement.allows_gaps or not own.enforcement.local_only)
+            verdict = self._pairs.as_owner(ctx, scoped, peer.origin.peer, peer.service, parents)
+            is_equal = verdict.is_equal and (own.enforcement.allows_gaps or not own.enforcement.local_only)
             has_routes = not WaypointRules(ctx, self._traffic, scoped).missed_by(told)
             yield WaypointComparison(str(own.info.object), cluster, seconds, is_equal and has_routes)
             if told.outline is not None:  # an older peer does not know this window

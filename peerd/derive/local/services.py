@@ -104,6 +104,12 @@ def service_of_ordinary(host: str, domain: str) -> str:
     return f"{namespace}/{name}"
 
 
+def alias_target(ctx: Context, services: Input[str, Service], host: str, domain: str) -> str:
+    """Return where *host* leads if it is the name of an ExternalName Service, or else ""."""
+    service = ctx.get(services, service_of_ordinary(host, domain))
+    return "" if service is None else service.spec.external_name.rstrip(".")
+
+
 def key_of_host(host: str) -> str:
     """Return the `<namespace>/<host>` of an ordinary or a global name."""
     return f"{service_of_host(host).partition('/')[0]}/{host}"

@@ -131,10 +131,8 @@ class Demands:
 
     def _selector_for_ztunnels(self, ctx: Context, demand: Demand) -> Selector:
         """Prefer our own Service, because ztunnels' metrics name the cluster of the selecting Service."""
-        info = demand.service
-        is_alone = self._selecting(ctx, demand, Selector.SERVICE) == {
-            info.where
-        } and not self._has_global_names(ctx, demand)
+        info, selecting = demand.service, self._selecting(ctx, demand, Selector.SERVICE)
+        is_alone = selecting == {info.where} and not self._has_global_names(ctx, demand)
         # For a numeric target port, istiod looks up the name of the Service's port in the entry.
         named = {target for _, target in info.port_names if target}
         has_clash = any(port in named for port, target in info.port_names if not target)

@@ -5,12 +5,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.routing.assignment import (
-    HopAssignment,
-    HopFacts,
-    NameFacts,
-    PeerAssignment,
-)
+from peerd.derive.routing.assignment import HopAssignment, HopFacts, NameFacts, PeerAssignment
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.bridge import Way
 

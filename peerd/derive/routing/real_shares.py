@@ -9,14 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from peerd.derive.routing.assignment import (
-    LoadAssignment,
-    NameFacts,
-    PeerAssignment,
-)
-from peerd.derive.routing.traffic_distribution import (
-    matching_levels,
-)
+from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
+from peerd.derive.routing.traffic_distribution import matching_levels
 from peerd.model.address import Locality
 from peerd.model.federation import count_healthy
 from peerd.model.record import shared

@@ -64,15 +64,9 @@ def _must_stay(name: NameFacts, peer: PeerAssignment) -> bool:
     """
     if name.preference.levels and not peer.is_direct:
         return True
-    origin = peer.facts.imported.origin
-    return any(
-        any(
-            area.has(locality, origin.cluster, origin.network)
-            for locality in localities_of(peer.facts.imported)
-        )
-        for rule in name.attached_rules
-        for area in rule.areas
-    )
+    origin, localities = peer.facts.imported.origin, localities_of(peer.facts.imported)
+    areas = (area for rule in name.attached_rules for area in rule.areas)
+    return any(area.has(place, origin.cluster, origin.network) for area in areas for place in localities)
 
 
 def _minimum_weights(

@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class SubsetProblem(Area):
     """Subsets by Pod labels."""
 
-    guide = "reference/routing.md"
+    guide = "reference/subsets.md"
 
     SubsetHasNoEndpoint = Error[str, str, str](
         "{route} leads to {backend}, whose requests fail: {cause}",
