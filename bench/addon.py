@@ -279,7 +279,10 @@ async def few_shared(figures: Figures, root: Path, pods: int = 10_000) -> None:
 
 
 async def prefer_close(figures: Figures, root: Path, services: int = 200) -> None:
-    """A Service's size varies by a tenth in each peer, because equal peers are the cheapest case."""
+    """Compare what peers with 10 and with 100 Pods for each Service cost while calls stay here.
+
+    A Service's size varies by a tenth in each peer, because equal peers are the cheapest case.
+    """
     random = Random(0)
     sizes = {(peer, n): random.uniform(0.9, 1.1) for peer in range(PEERS) for n in range(services)}
     with fake_peers(root, PEERS, services) as fake:

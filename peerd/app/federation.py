@@ -332,7 +332,7 @@ class Federation:
             await self._connections.dialer.unlink(key)
 
     def _configure_importer(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
-        """Used before `begin`."""
+        """Give changed links to the importer. This is used before `begin`."""
         now = self._parts.clock.time()
         changes = tuple(changes)
         for name, remote in changes:
@@ -343,7 +343,7 @@ class Federation:
         self._add_unsynced(changes)
 
     def _configure_connections(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
-        """Used after `begin`."""
+        """Give changed links to the running connections. This is used after `begin`."""
         changes = tuple(changes)
         if self._connections is None or not changes:
             return

@@ -120,7 +120,10 @@ class Peerd(Components):
         return bound
 
     async def _serve_kiali(self, access: DebugAccess) -> dict[str, str]:
-        """A busy port must not stop peerd: the chart always enables this port, and ztunnels matter more."""
+        """Serve Kiali's port, and return its address by flag.
+
+        A busy port must not stop peerd: the chart always enables this port, and ztunnels matter more.
+        """
         flag = "--kiali-addr"
         try:
             check_clash(self.config, "kiali-addr")

@@ -54,7 +54,10 @@ class Renewals:
         self.pins = Pins(config, peers, parts.clock, pipeline.submit)
 
     def restore(self) -> None:
-        """A ConfigMap needs no such step, because it comes with the other objects."""
+        """Load the moved pins from the state directory.
+
+        A ConfigMap needs no such step, because it comes with the other objects.
+        """
         if isinstance(self.pins.store, OnDisk):
             self.pins.take(self.pins.store.value)
 

@@ -24,13 +24,13 @@ def labelled_name(labels: Mapping[str, str]) -> str | None:
 
 
 def canonical_name(labels: Mapping[str, str], workload_name: str) -> str:
-    """The rule is in wire-contract §4.2."""
+    """Return the name of a workload's application (wire-contract §4.2)."""
     name = labelled_name(labels)
     return workload_name if name is None else name
 
 
 def canonical_revision(labels: Mapping[str, str]) -> str:
-    """The rule is in wire-contract §4.2."""
+    """Return the version of a workload's application (wire-contract §4.2)."""
     revision = _first(labels, _CANONICAL_REVISION)
     return "latest" if revision is None else revision
 

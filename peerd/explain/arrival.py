@@ -164,7 +164,7 @@ def _doubt_about_istiod(view: View, workload: Workload, answer: Admission, who: 
 
 
 def _undecided(view: View, workload: Workload, answer: Admission, connection: Connection) -> Judgement:
-    """The trust domain or the source address is not known."""
+    """Judge a connection whose trust domain or source address is not known."""
     who = connection.identity
     if who is not None and not who.trust_domain:
         usual = msgspec.structs.replace(who, trust_domain="cluster.local")

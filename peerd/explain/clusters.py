@@ -32,7 +32,10 @@ def unseen(cluster: str, home: View, far: View | None) -> str:
 
 
 def clusters_step(service: Service, port: int, chosen: Mapping[str, Chosen], home: View) -> Step:
-    """The shares are those of ztunnel's choice. The reasons are those of the routing decision."""
+    """Return the step that says which clusters get the calls.
+
+    The shares are those of ztunnel's choice. The reasons are those of the routing decision.
+    """
     shares = {cluster: sum(each.values(), Fraction()) for cluster, each in chosen.items()}
     decided = {each.cluster: each for each in home.served.shares}
     offered = {each.cluster_id for each in home.records.ready(service) if target_port(service, each, port)}

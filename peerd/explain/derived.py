@@ -105,7 +105,10 @@ def _changes(objects: Objects) -> Iterator[Change]:
 
 
 def _as_exported(service: Tree) -> dict[str, object]:
-    """The status says that a Service is global, even if the cause is in an object that cannot be read."""
+    """Return a Service with the label that would explain its status.
+
+    The status says that a Service is global, even if the cause is in an object that cannot be read.
+    """
     metadata = dict(service["metadata"])
     details, by_rule = details_of(service), dig(metadata, "labels", ISTIO_GLOBAL) == "true"
     if details.only_asked_names:

@@ -275,7 +275,10 @@ def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[Cause
 
 
 def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> Cause:
-    """The service is known, but not the name of one cluster or Pod. *front* is `[<hostname>.]<cluster>`."""
+    """Explain why a name for one cluster or Pod does not exist.
+
+    The service is known, but not the name of one cluster or Pod. *front* is `[<hostname>.]<cluster>`.
+    """
     hostname, _, cluster = front.rpartition(".")
     service = "Service/{}/{}".format(*service_of(call.host, call.namespace))
     for view in views:

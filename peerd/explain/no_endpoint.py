@@ -189,7 +189,10 @@ def _of_selector(what: str, service: Tree, view: View) -> Iterator[MissingEndpoi
 
 
 def _of_problem(what: str, problem: Diagnostic) -> MissingEndpoint:
-    """Derivation judges only global services. For the others, this module makes the same records."""
+    """Explain a missing endpoint by a problem.
+
+    Derivation judges only global services. For the others, this module makes the same records.
+    """
     return MissingEndpoint(
         f"{what}: {problem.message}", problem.fix, problem.severity < Level.ERROR, problem.code
     )

@@ -210,7 +210,10 @@ class Records:
         is_old = self._is_old and not all(self.hop(each)[0] for each in candidates)
 
         def rank(workload: Workload) -> tuple[bool, ...]:
-            """A preference counts only if all earlier ones are met, except for a leading network."""
+            """Return which of the caller's preferences a workload meets.
+
+            A preference counts only if all earlier ones are met, except for a leading network.
+            """
             theirs, met = _places(workload), list[bool]()
             for scope in scopes:
                 earlier = met[1:] if scopes[0] is Scope.NETWORK and not is_old else met

@@ -98,7 +98,10 @@ class _Trace:
         self._port = port
 
     def to_pods(self, caller: Caller, workloads: list[Workload]) -> Iterator[Step]:
-        """The caller dials the workloads' own addresses, so no Service maps the port."""
+        """Follow a call straight to workloads.
+
+        The caller dials the workloads' own addresses, so no Service maps the port.
+        """
         home, direct = self._home, {}
         for workload in workloads:
             share = Fraction(1, len(workloads))
@@ -164,7 +167,10 @@ class _Trace:
             yield waypoint.down(home, address, share)
 
     def _through(self, view: View, caller: Caller, service: Service, pods: Chosen) -> Iterator[Step]:
-        """The waypoint opens a connection of its own, so the Pods behind it see its identity."""
+        """Follow a call through a waypoint.
+
+        The waypoint opens a connection of its own, so the Pods behind it see its identity.
+        """
         first, share = next(iter(pods)), sum(pods.values(), Fraction())
         names = tuple(each.name for each in pods)
         text = f"the call goes through {listed(names)}"

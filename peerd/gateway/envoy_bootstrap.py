@@ -166,7 +166,10 @@ def _limits() -> dict[str, int]:
 
 
 def _health_listener(settings: GatewaySettings) -> dict[str, Any]:
-    """The listener answers "ready" from the time Envoy is fully configured until the drain begins."""
+    """Return the listener for the readiness probe.
+
+    The listener answers "ready" from the time Envoy is fully configured until the drain begins.
+    """
     check = {
         "name": "envoy.filters.http.health_check",
         "typed_config": {

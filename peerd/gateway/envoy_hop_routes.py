@@ -150,7 +150,10 @@ def _from(prefix: str) -> pb.RouteMatch:
 
 
 def _from_place(place: Sequence[str]) -> Iterator[pb.HeaderMatcher]:
-    """A ztunnel names the caller's region and zone, if it has them."""
+    """Yield the matchers for callers in one region or zone.
+
+    A ztunnel names the caller's region and zone, if it has them.
+    """
     for key, value in zip(("cloud.region", "cloud.availability_zone"), place, strict=False):
         text = pb.StringMatcher(contains=f",{key}={value}," if value else f",{key}=")
         yield pb.HeaderMatcher(name=_BAGGAGE, string_match=text, invert_match=not value)

@@ -58,7 +58,10 @@ def encode_rules(
     past_waypoints: Iterable[GatewayCluster] = (),
     egress: LocalEgress | None = None,
 ) -> Resource:
-    """The first three arguments are those of `encode_route`. The shortest times of *gateways* count."""
+    """Return the resource that carries the rules for open tunnels.
+
+    The first three arguments are those of `encode_route`. The shortest times of *gateways* count.
+    """
     own = tuple(gateways)
     times = {"grace": [each.drain_grace for each in own], "age": [each.max_age for each in own]}
     rules = {key: str(min(filter(None, values))) for key, values in times.items() if any(values)}

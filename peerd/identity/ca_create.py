@@ -96,7 +96,7 @@ def load_root(directory: Path) -> Issuer:
 
 
 def load_root_certificate(directory: Path) -> x509.Certificate:
-    """Raises BundleError with the file's name."""
+    """Read a root's certificate. Raises BundleError with the file's name."""
     path = directory / ROOT_FILES[0]
     try:
         certificates = pem.read_certificates(_read(path, _MADE_BY))
@@ -108,7 +108,10 @@ def load_root_certificate(directory: Path) -> x509.Certificate:
 
 
 def read_key_file(path: Path, fix: str) -> CaKey:
-    """Raises BundleError with the file's name. If the file cannot be read, the message includes *fix*."""
+    """Read a CA's key.
+
+    Raises BundleError with the file's name. If the file cannot be read, the message includes *fix*.
+    """
     try:
         return pem.read_key(_read(path, fix))
     except PemError as error:

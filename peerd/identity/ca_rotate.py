@@ -19,7 +19,10 @@ _CERTIFICATE, _KEY, _ROOTS, _CHAIN = CACERTS
 def with_issuer(
     bundle: CaBundle, place: Path, root: Issuer, now: float, *, days: int, use_rsa: bool
 ) -> dict[str, bytes]:
-    """Raises BundleError: *root* is not one of the cluster's roots, so workloads would not trust it."""
+    """Return the files of a new intermediate CA under *root*.
+
+    Raises BundleError: *root* is not one of the cluster's roots, so workloads would not trust it.
+    """
     if root.certificate not in bundle.roots:
         raise BundleError(
             f"{place / _ROOTS}: does not hold {pem.name_of(root.certificate)!r}; add it first with"
@@ -34,7 +37,10 @@ def with_root(bundle: CaBundle, root: x509.Certificate) -> dict[str, bytes]:
 
 
 def without_root(bundle: CaBundle, place: Path, root: x509.Certificate) -> dict[str, bytes]:
-    """Raises BundleError: the signing certificate still depends on *root*."""
+    """Return the files without *root*.
+
+    Raises BundleError: the signing certificate still depends on *root*.
+    """
     left = tuple(each for each in bundle.roots if each != root)
     if not anchored(bundle.top, left):
         raise BundleError(

@@ -13,7 +13,7 @@ _SIGNER = "CertSigner"
 
 
 def decode_certificate_request(message: bytes) -> CertificateRequest:
-    """Raises DecodeError if *message* is invalid."""
+    """Decode a request for a certificate. Raises DecodeError if *message* is invalid."""
     try:
         request = pb.IstioCertificateRequest.FromString(message)
     except ProtobufDecodeError as error:
@@ -41,7 +41,7 @@ def encode_certificate_response(chain: Sequence[str]) -> bytes:
 
 
 def decode_certificate_response(message: bytes) -> tuple[str, ...]:
-    """Raises DecodeError if *message* is invalid."""
+    """Decode a response's chain of certificates. Raises DecodeError if *message* is invalid."""
     try:
         return tuple(pb.IstioCertificateResponse.FromString(message).cert_chain)
     except ProtobufDecodeError as error:

@@ -51,7 +51,7 @@ class Machines:
                 self._put(change.key, entry.spec.service_account if isinstance(entry, WorkloadEntry) else "")
 
     def has(self, caller: Caller) -> bool:
-        """A caller whose token is bound to a Pod is not a machine."""
+        """Return whether the caller is a machine. A caller whose token is bound to a Pod is not a machine."""
         identity = caller.identity
         return (
             caller.kind is CallerKind.WORKLOAD

@@ -194,7 +194,10 @@ def _opened(own: OwnSuccession, cluster: str) -> tuple[pem.CaKey, dict[str, pb.T
 
 
 def _account(identity: SpiffeId) -> tuple[str, str]:
-    """A mesh may have moved to another trust domain since a term began."""
+    """Return an identity without its trust domain.
+
+    A mesh may have moved to another trust domain since a term began.
+    """
     return identity.namespace, identity.service_account
 
 

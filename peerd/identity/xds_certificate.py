@@ -86,7 +86,7 @@ class XdsCertificate:
 
 
 def _read(directory: Path) -> tuple[tuple[x509.Certificate, ...], TlsMaterial]:
-    """Raises PemError, which names the file."""
+    """Read the chain and the key. Raises PemError, which names the file."""
     name = _CHAIN
     try:
         chain = pem.read_certificates((directory / name).read_bytes())

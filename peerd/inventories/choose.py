@@ -21,7 +21,7 @@ class Inventory:
 
 
 def choose_inventories(config: ServeConfig) -> tuple[Inventory, ...]:
-    """Raises ConfigError."""
+    """Return the configured inventories. Raises ConfigError."""
     if not config.inventories:
         return ()
     return tuple(

@@ -23,7 +23,7 @@ def inventory_of(value: KubeObject | None) -> str:
 
 
 def inventory_in(metadata: Mapping[str, Any]) -> str:
-    """The same for the `metadata` of an object's JSON."""
+    """Return the inventory that has written an object, given the `metadata` of its JSON."""
     return _inventory(ObjectKey(metadata["namespace"], metadata["name"]), metadata.get("labels") or {})
 
 

@@ -164,7 +164,10 @@ class Guard:
 
 
 def _unwritable(entry: Entry) -> Refusal | None:
-    """The API server checks the rest. But the name is part of a request's path, and the body is JSON."""
+    """Return why an entry cannot even be sent to the API server, or None.
+
+    The API server checks the rest. But the name is part of a request's path, and the body is JSON.
+    """
     if not forms.fits(forms.OBJECT, entry.metadata.name):
         return "metadata.name", forms.OBJECT.problem, "use lower-case letters, digits, hyphens and dots"
     try:

@@ -32,7 +32,10 @@ class Access:
 
 
 def from_service_account(environment: Mapping[str, str]) -> Access:
-    """Raises CredentialsError or OSError outside a Pod, and in a Pod without a token."""
+    """Return the access of this Pod's account.
+
+    Raises CredentialsError or OSError outside a Pod, and in a Pod without a token.
+    """
     host, port = (environment.get(f"KUBERNETES_SERVICE_{name}") for name in ("HOST", "PORT"))
     if not host or not port:
         raise CredentialsError("KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set")

@@ -185,7 +185,10 @@ def _open_socket(address: aiohttp.AddrInfoType) -> socket.socket:
 
 
 def _open_session(access: Access) -> aiohttp.ClientSession:
-    """The session ignores the environment: aiohttp would send the passwords of `.netrc`."""
+    """Open an HTTP session to the API server.
+
+    The session ignores the environment: aiohttp would send the passwords of `.netrc`.
+    """
     tls = ssl.create_default_context(cafile=access.ca_file)
     # By default, Python 3.13 refuses CAs without key identifiers. EKS has such a CA; kubectl accepts it.
     tls.verify_flags &= ~ssl.VERIFY_X509_STRICT

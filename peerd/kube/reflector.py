@@ -104,13 +104,13 @@ class Handler:
     def delete(self, key: ObjectKey) -> None: ...
 
     def listed(self) -> None:
-        """Called after every complete list, when all existing objects have been delivered."""
+        """Note that a list is complete, and all existing objects have been delivered."""
 
     def trouble(self, problem: str) -> None:
         """Receive the reason why the kind cannot be followed now. An empty *problem* means it is solved."""
 
     def forbidden(self, problem: str) -> None:
-        """Called after `trouble` if the *problem* is that peerd may not read the kind."""
+        """Note that peerd may not read the kind. This follows `trouble`."""
 
 
 class ListAgainError(Exception):

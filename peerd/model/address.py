@@ -35,7 +35,7 @@ def ip_family(text: str) -> str:
 
 
 def ip_text(address: bytes) -> str:
-    """Raises ValueError if *address* does not have 4 or 16 bytes."""
+    """Return an IP address as text. Raises ValueError if *address* does not have 4 or 16 bytes."""
     if len(address) == 4:
         return ".".join(map(str, address))  # this runs for every Pod; ipaddress is ten times slower
     return str(ipaddress.ip_address(address))

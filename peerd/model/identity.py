@@ -30,7 +30,9 @@ def placeholder(trust_domain: str) -> str:
 
 @lru_cache(maxsize=256)  # a mirror asks once for each Pod
 def parse_spiffe_id(uri: str) -> SpiffeId:
-    """Raises ValueError unless *uri* is `spiffe://<td>/ns/<ns>/sa/<sa>` with three non-empty parts.
+    """Parse an identity.
+
+    Raises ValueError unless *uri* is `spiffe://<td>/ns/<ns>/sa/<sa>` with three non-empty parts.
 
     A placeholder is refused, too: it is nobody's identity.
     """

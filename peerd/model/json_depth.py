@@ -12,7 +12,7 @@ _NEXT_BRACKET = re.compile(rb'(?:"(?:[^"\\]++|\\.?)*+"?|[^][{}"]++)*+(.?)', re.D
 
 
 def is_too_deep(raw: bytes) -> bool:
-    """Looks only at the brackets outside of strings."""
+    """Return whether JSON is nested too deeply. Only the brackets outside of strings count."""
     most = DOCUMENT_DEPTH.value
     if raw.count(b"{") + raw.count(b"[") <= most:
         return False

@@ -36,7 +36,7 @@ def split_list(text: str, limit: Limit | None = None) -> list[str]:
 
 
 def one_of(*words: str, any_case: bool = False) -> Callable[[str], str]:
-    """The parser returns the word as it is written here."""
+    """Return a parser that accepts one of *words*, and returns it as it is written here."""
 
     def parse(text: str) -> str:
         for word in words:
@@ -56,7 +56,10 @@ def boolean_in_any_case(text: str) -> bool:
 
 
 def identity_part(form: forms.Form) -> Callable[[str], str]:
-    """An invalid value stays, because the default would admit an identity that nobody has named."""
+    """Return a parser for one part of an identity.
+
+    An invalid value stays, because the default would admit an identity that nobody has named.
+    """
 
     def parse(text: str) -> str:
         if not forms.fits(form, text):

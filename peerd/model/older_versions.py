@@ -79,7 +79,10 @@ def bars_importer(refusal: str) -> bool:
 
 
 def renewal_takes_hours(message: str) -> bool:
-    """The reason `Renewing` of a link stands for new certificates, and also for new Pods of a gateway."""
+    """Return whether a link's message says that it waits for new certificates.
+
+    The reason `Renewing` of a link stands for new certificates, and also for new Pods of a gateway.
+    """
     return re.search("(is False:|;) calls work from", message) is not None
 
 
@@ -94,7 +97,7 @@ def status_shows(problem: Diagnostic, status: str) -> bool:
 
 
 def service_details(federated: str, routed: str, reachable: str) -> ServiceDetails:
-    """The arguments are the messages of these conditions."""
+    """Read a Service's details from the messages of these conditions."""
     own = "".join(re.findall(r"(\S+) \(this cluster\)", federated))
     exporters = ", ".join(re.findall(r"(?:served by clusters|no usable endpoint in) ([^;]+)", federated))
     called = _clusters("".join(re.findall(" go to ([^;]+)", routed)[:1]))

@@ -62,7 +62,10 @@ class TokenBucket:
         return missing / self._rate if missing > _ROUNDING else 0.0
 
     def take(self, now: float, tokens: float = 1.0) -> None:
-        """The number of tokens may go below 0. `wait(now, 0)` then says how long it takes to reach 0."""
+        """Take tokens from the bucket.
+
+        The number of tokens may go below 0. `wait(now, 0)` then says how long it takes to reach 0.
+        """
         self._level = self._filled(now) - tokens
         self._updated = now
 

@@ -49,7 +49,7 @@ def read_steering(*objects: Metadata | None) -> Steering | None:
 
 
 def parse_steering(*texts: str) -> Steering | None:
-    """The reverse of `Steering.texts`."""
+    """Parse the result of `Steering.texts`."""
     if not any(texts):
         return None
     annotations = dict(zip((FAILOVER.name, WEIGHTS.name, MIN_READY.name), texts, strict=True))

@@ -104,13 +104,16 @@ def find_admission(caller: Party, callee: Party) -> Admission:
 
 
 def _of_caller(caller: Party, callee: Party) -> Refusal | None:
-    """The caller's certificates need a placeholder, and must come with the callee's root."""
+    """Return why the caller's side refuses the call, or None.
+
+    The caller's certificates need a placeholder, and must come with the callee's root.
+    """
     is_alike = caller.trust_domain == callee.trust_domain and caller.shares_root(callee)
     return None if is_alike else _of_certificates(caller, callee)
 
 
 def _of_gateway(caller: Party, callee: Party) -> Refusal | None:
-    """The callee's gateway must admit the caller's trust domain."""
+    """Return why the callee's gateway does not admit the caller's trust domain, or None."""
     if callee.configures(caller):
         return None
     entry = callee.entry(caller)
@@ -121,7 +124,7 @@ def _of_gateway(caller: Party, callee: Party) -> Refusal | None:
 
 
 def _of_callee(caller: Party, callee: Party, *, at_waypoint: bool) -> Refusal | None:
-    """The proxy that answers needs the caller's root."""
+    """Return why the proxy that answers lacks the caller's root, or None."""
     if callee.shares_root(caller) or (at_waypoint and callee.configures(caller)):
         return None
     if not at_waypoint:
@@ -131,7 +134,10 @@ def _of_callee(caller: Party, callee: Party, *, at_waypoint: bool) -> Refusal | 
 
 
 def _of_certificates(holder: Party, other: Party) -> Refusal | None:
-    """The ztunnels of *holder* need certificates that were issued with the entry for *other*."""
+    """Return why the certificates of *holder* do not suit *other*, or None.
+
+    The ztunnels of *holder* need certificates that were issued with the entry for *other*.
+    """
     if not holder.trust.signs:
         return _other_ca(holder, other)
     entry = holder.entry(other)

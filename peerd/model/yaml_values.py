@@ -32,7 +32,10 @@ def too_deep() -> str:
 
 
 def documents_of(raw: bytes, *, strict: bool) -> list[Any]:
-    """Raises UnreadableFileError if a limit is reached, and yaml.YAMLError if *raw* is not YAML."""
+    """Parse all documents of a YAML file.
+
+    Raises UnreadableFileError if a limit is reached, and yaml.YAMLError if *raw* is not YAML.
+    """
     parser = yaml.CSafeLoader(raw)
     try:
         return _Builder(parser, len(raw), strict=strict).documents()

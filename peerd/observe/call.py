@@ -15,7 +15,10 @@ from peerd.xds.core.store import ResourceStore
 
 
 async def call_page(snapshot: Snapshot, store: ResourceStore, names: ServedNames, query: Query) -> Served:
-    """The parameter `host` is the called name or address. `namespace` and `pod` name the caller."""
+    """Return what peerd serves for one call.
+
+    The parameter `host` is the called name or address. `namespace` and `pod` name the caller.
+    """
     if not query.get("host"):
         raise QueryError("host: is missing; write ?host=NAME&namespace=NAMESPACE&pod=POD")
     call = Call(query["host"].lower(), 0, query.get("namespace", ""), query.get("pod", ""))

@@ -172,7 +172,10 @@ class PeerDials:
 
 
 def _result(host: str, port: int, ip: str, error: DialError | None) -> dict[str, str]:
-    """The key `failed` names the step that failed; it is empty on success."""
+    """Return the row for one attempt to connect.
+
+    The key `failed` names the step that failed; it is empty on success.
+    """
     return {
         "address": join_address(ip, port),
         "host": host,

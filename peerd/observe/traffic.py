@@ -78,7 +78,10 @@ def pairs_of(increases: Iterable[tuple[Series, int | None]], cluster: str) -> tu
 
 
 def _named(label: str) -> str:
-    """A ztunnel takes the name of the other cluster from the other end's headers, so it can be any text."""
+    """Return a label's value if it is a valid cluster id.
+
+    A ztunnel takes the name of the other cluster from the other end's headers, so it can be any text.
+    """
     return label if forms.fits(forms.CLUSTER_ID, label) else UNKNOWN
 
 

@@ -136,7 +136,10 @@ class ZtunnelCounters:
         return self._total(now)
 
     def _at_creation(self, pod: PodFacts) -> _Reading:
-        """The counters of a new Pod begin at zero, so its first reading counts in full."""
+        """Return an empty reading for the time when a Pod was created.
+
+        The counters of a new Pod begin at zero, so its first reading counts in full.
+        """
         try:
             created = datetime.fromisoformat(pod.created).timestamp()
         except (ValueError, OverflowError):

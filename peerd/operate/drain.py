@@ -128,7 +128,7 @@ async def report_connections(
 
 
 async def _connections(side: Side, gateway: Tree) -> int:
-    """Raises PageError, and the errors of the API server."""
+    """Count a gateway's open connections. Raises PageError, and the errors of the API server."""
     namespace, name = gateway["metadata"]["namespace"], gateway["metadata"]["name"]
     pods = await side.cluster.client.list(POD, namespace=namespace, labels=f"{GATEWAY_NAME}={name}")
     running = [pod["metadata"]["name"] for pod in pods if pod.get("status", {}).get("phase") == "Running"]

@@ -35,7 +35,10 @@ def text(listed: list[str]) -> str:
 
 
 def write(cluster: Cluster, namespace: Tree, listed: list[str]) -> Write:
-    """The API server refuses this patch if somebody else has changed *namespace* meanwhile."""
+    """Return the patch that writes the list of importers.
+
+    The API server refuses this patch if somebody else has changed *namespace* meanwhile.
+    """
     metadata = {
         "resourceVersion": namespace["metadata"]["resourceVersion"],
         "annotations": {IMPORTERS.name: text(listed)},

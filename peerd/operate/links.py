@@ -114,7 +114,7 @@ async def read_sides(clusters: Iterable[Cluster], attempt: Attempt) -> list[Side
 
 
 async def read_side(cluster: Cluster) -> Side:
-    """Raises the same errors as `read_overview`."""
+    """Read a cluster's gateways and links. Raises the same errors as `read_overview`."""
     overview = await read_overview(cluster)
     trusted = overview.gateway_namespaces.remote
     gateways = [

@@ -101,7 +101,10 @@ def plan_trust(side: Side, other: Stranger, consent: Consent) -> tuple[Addition,
 
 
 async def check_policies(addition: Addition) -> None:
-    """Raises NotDoneError if the cluster's first placeholder would make peerd close a Service."""
+    """Check the policies before a trust domain is added.
+
+    Raises NotDoneError if the cluster's first placeholder would make peerd close a Service.
+    """
     side, here = addition.side, addition.side.overview
     own = {here.trust_domain}
     is_first = addition.trust_domain not in own and all(
@@ -154,7 +157,10 @@ def _what_is_missing(side: Side, other: Stranger, *, shares_root: bool) -> str:
 
 
 def check_consent(consent: Consent, others: Collection[Stranger]) -> None:
-    """Raises NotDoneError if an approved root belongs to none of *others*."""
+    """Check the roots of `--approve-root`.
+
+    Raises NotDoneError if an approved root belongs to none of *others*.
+    """
     known = {key for each in others for key in each.certificates()} if consent.roots else set()
     if unknown := sorted(consent.roots - known):
         raise NotDoneError(

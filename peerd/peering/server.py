@@ -363,7 +363,10 @@ class PeerService:
             session.check()
 
     def _visible(self, hello: Hello) -> ExportView:
-        """The peer's Hello names its segment without proof, so `PeerLocations` must not contradict it."""
+        """Return the exports that a peer may see.
+
+        The peer's Hello names its segment without proof, so `PeerLocations` must not contradict it.
+        """
         segment = self._info.segment if self._info is not None else ""
         same_segment = hello.segment == segment
         if same_segment and not self._locations.in_segment(hello.cluster, segment):
@@ -385,7 +388,10 @@ class PeerService:
                 session.end(StreamClosed(StatusCode.UNAVAILABLE, "the exports for this peer have changed"))
 
     def _has_right_view(self, session: _Session) -> bool:
-        """A stream keeps a view of its own even if that is empty, so a tenant cannot end streams at will."""
+        """Return whether a stream still gets the exports that its peer may see.
+
+        A stream keeps a view of its own even if that is empty, so a tenant cannot end streams at will.
+        """
         if session.own_view is None and self._chosen.names(_known(session.hello, session.certificate)):
             return False
         return session.view is self._visible(session.hello)
@@ -415,7 +421,10 @@ def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Membe
 
 
 def _check_issuer(session: _Session, certificate: PeerCertificate) -> None:
-    """A matching cluster id and instance name prove nothing, because a peer can claim any name (D14)."""
+    """Refuse to replace a stream that another CA has opened.
+
+    A matching cluster id and instance name prove nothing, because a peer can claim any name (D14).
+    """
     if session.certificate.issuer_key_sha256 != certificate.issuer_key_sha256:
         raise StreamClosed(
             StatusCode.ALREADY_EXISTS,

@@ -73,7 +73,10 @@ def _socket_for(ip: str) -> socket.socket:
 
 
 def _client_hello(source: TlsSource) -> bytes:
-    """The same bytes can be sent again and again, because these handshakes are never finished."""
+    """Return the first message of a TLS handshake.
+
+    The same bytes can be sent again and again, because these handshakes are never finished.
+    """
     sent = ssl.MemoryBIO()
     with suppress(ssl.SSLWantReadError):
         shared_client_context(source.current()).wrap_bio(ssl.MemoryBIO(), sent).do_handshake()

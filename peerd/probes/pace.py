@@ -212,5 +212,8 @@ class Tasks:
                 self._tasks.pop(owner).cancel()
 
     def finish(self, owner: object) -> None:
-        """A task calls this as its last step, if its owner may get another one."""
+        """Forget the task of *owner*.
+
+        A task calls this as its last step, if its owner may get another one.
+        """
         del self._tasks[owner]

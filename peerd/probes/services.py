@@ -72,7 +72,10 @@ class Target(msgspec.Struct, eq=False, gc=False):
         self.endpoints = {each: found for each, found in kinds.items() if found} or None
 
     def find_kind(self) -> Kind | None:
-        """A machine outlives its cluster, so it must not answer for Pods."""
+        """Return the kind of workload that a probe of this service tests.
+
+        A machine outlives its cluster, so it must not answer for Pods.
+        """
         if self.service is None:
             return None
         if not self.service.is_direct:

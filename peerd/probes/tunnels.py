@@ -33,7 +33,9 @@ _Gateway = tuple[str, int, str]  # IP address, port and identity
 
 
 async def greet_workload(tls: TlsPipe, material: TlsMaterial) -> None:
-    """Raises DialError if the workload's proxy would refuse a call from this cluster.
+    """Greet a workload's proxy.
+
+    Raises DialError if the workload's proxy would refuse a call from this cluster.
 
     A proxy in another trust domain admits our Pods by their placeholders (D63), and peerd's own certificate
     has none. So there, only a refusal of our CA counts.
@@ -141,7 +143,7 @@ class Pool:
         self._is_closed = False
 
     async def take(self, gateway: _Gateway, material: TlsMaterial, *, new: bool) -> Connection:
-        """Raises GatewayError."""
+        """Return an idle connection to a gateway, or a new one. Raises GatewayError."""
         last = None if new else next(reversed(self._idle.get(gateway, {})), None)
         if last is not None and last.material is material and last.is_usable:
             return self._remove(gateway, last)

@@ -214,7 +214,10 @@ class WorkloadProber:
             self.queue_again(group)
 
     def _give_up(self, group: Group) -> None:
-        """The gateway answers, but too slowly to judge the workloads. Old results must not stay for ever."""
+        """Forget the results of a group.
+
+        The gateway answers, but too slowly to judge the workloads. Old results must not stay for ever.
+        """
         group.checks = Checks()
         for target in group.shared:
             self._forget(group, target)

@@ -96,7 +96,7 @@ class DiskAllocator(Allocator):
         return [*self._allocations.restore(), *self._takeovers.restore()]
 
     def free_unused(self) -> None:
-        """The next call of `record` frees the records."""
+        """Let the next call of `record` free the unused records."""
         self._free_unused, self._empty = True, False
 
     async def record(self, commit: Commit) -> list[Change]:

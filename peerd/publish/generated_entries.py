@@ -115,7 +115,10 @@ class GeneratedEntries(Allocator):
             self._emit(records)
 
     def _apply_takeover(self, change: GeneratedChange) -> Iterator[Change]:
-        """A takeover ends when no entry records it (D23)."""
+        """Yield the takeovers that a changed ServiceEntry begins or ends.
+
+        A takeover ends when no entry records it (D23).
+        """
         if change.kind != SERVICE_ENTRY.kind:
             return
         name = str(change.key)
@@ -183,7 +186,10 @@ class GeneratedEntries(Allocator):
         return (*problems, *islice(self._open_names(reasons), _NAMED))
 
     def _open_names(self, reasons: Mapping[str, str]) -> Iterator[Diagnostic]:
-        """This looks at the objects, so a replica without the Lease finds them too."""
+        """Report the names that should have been closed by now.
+
+        This looks at the objects, so a replica without the Lease finds them too.
+        """
         now = self._clock.monotonic()
         for key, live in sorted(self._objects.left_open.items()):
             is_late = now - self._open_since.get(key, now) >= _SECONDS_TO_CLOSE

@@ -129,7 +129,10 @@ class Handover:
 
 
 def _subject(key: str, entry: Facts | GeneratedWorkloadEntry) -> _Subject:
-    """The name of an entry behind a gateway ends in `.<service>.<hash>`."""
+    """Return the cluster, the namespace, and the Pod or service that an entry stands for.
+
+    The name of an entry behind a gateway ends in `.<service>.<hash>`.
+    """
     _, namespace, name = key.split("/")
     if _OF_POD in key:
         return entry.cluster, namespace, entry.address

@@ -59,12 +59,17 @@ def ref_of(key: str) -> Ref:
 
 
 def order_of(ref: Ref) -> int:
-    """An endpoint is written after the ServiceEntry that makes callers accept its identity."""
+    """Return an object's place in the order of writes.
+
+    An endpoint is written after the ServiceEntry that makes callers accept its identity.
+    """
     return 0 if ref.resource is SERVICE_ENTRY else 1
 
 
 def manifest(generated: Generated, takeover: Takeover | None = None, clusters: str = "") -> dict[str, Any]:
-    """A ServiceEntry records *takeover* (decision D23), and the *clusters* that serve its global name.
+    """Return a generated object as JSON data.
+
+    A ServiceEntry records *takeover* (decision D23), and the *clusters* that serve its global name.
 
     *clusters* is empty if a local Service already lists these clusters (D33).
     """

@@ -298,7 +298,10 @@ class GeneratedObjects:
             self._check_open(key)
 
     def _check_open(self, key: str) -> None:
-        """A name must close even if the API server refuses one kind of write."""
+        """Check whether a name that must close is still open.
+
+        A name must close even if the API server refuses one kind of write.
+        """
         ref, live, wanted = ref_of(key), self._live.get(key), self._wanted.get(key)
         if ref.resource is not SERVICE_ENTRY or not self._has_istiod or not self._started:
             return
@@ -375,7 +378,10 @@ class GeneratedObjects:
         return Turn(urgency, peer or live.cluster, topics if topics == live.topics else topics + live.topics)
 
     def _has_closed_name(self, service: str) -> bool:
-        """A closed name has no ports. What is kept for a silent peer could open it again."""
+        """Return whether any name of a service is closed.
+
+        A closed name has no ports. What is kept for a silent peer could open it again.
+        """
         return any(not each.ports for each in self._entries_of(service))
 
     def _request_status(self, key: str) -> None:

@@ -87,7 +87,7 @@ def link(
 
 
 def link_name(cluster: str) -> str:
-    """The chart `peering` uses the same name."""
+    """Return the name of the link to *cluster*. The chart `peering` uses the same."""
     return f"{LINK_PREFIX}{object_name(cluster)}"
 
 
@@ -100,7 +100,10 @@ def object_name(cluster: str) -> str:
 def automatic_link(
     member: Member, where: str, own: SpiffeId, revision: str, expire_after: str, *, pending: bool = False
 ) -> dict[str, Any]:
-    """A *pending* link has no HBONE listener, so that no istiod takes it for the gateway of a network."""
+    """Return the Gateway of an automatic link.
+
+    A *pending* link has no HBONE listener, so that no istiod takes it for the gateway of a network.
+    """
     marks = {GENERATED_LABEL: GENERATED_VALUE}
     notes = ({EXPIRE_AFTER.name: expire_after} if expire_after else {}) | {LINK_REVISION: revision}
     tree = link(link_name(member.cluster), where, member, own, marks=marks, notes=notes)

@@ -142,7 +142,7 @@ class RootConfigMaps:
     # -- what exists -------------------------------------------------------------------------------------
 
     def observe(self, key: ObjectKey, data: _Data | None, *, by_istiod: bool = False) -> None:
-        """*data* is None if the ConfigMap was deleted."""
+        """Note what a ConfigMap now holds. *data* is None if the ConfigMap was deleted."""
         if by_istiod:
             self._of_istiod.add(key)
         else:

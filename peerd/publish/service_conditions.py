@@ -206,7 +206,10 @@ def _federated(
     *,
     external: bool,
 ) -> Condition:
-    """A closed name is left out while another one is open. A problem of its own reports it."""
+    """Return the condition that says which clusters serve a Service's names.
+
+    A closed name is left out while another one is open. A problem of its own reports it.
+    """
     shown = [name for name in names if _routed_reason(name) != CLOSED] or names
     hosts = ", ".join(_hosts(shown))
     most = max(shown, key=lambda name: (name.others, name.own, name.effect is not Effect.NONE))
@@ -348,7 +351,10 @@ def _bridged(bridge: Bridge) -> str:
 
 
 def _waiting(condition: Condition) -> Condition:
-    """The first Pods of a new Service need time to start. That is no failure yet."""
+    """Make a condition unknown if it only lacks ready Pods.
+
+    The first Pods of a new Service need time to start. That is no failure yet.
+    """
     if condition.reason not in {"NotReady", *_WITHOUT_PODS}:
         return condition
     return Condition(condition.type, "Unknown", WAITING, condition.message)

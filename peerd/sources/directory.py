@@ -103,7 +103,7 @@ class DirectorySource:
         self._root_problem = ""
 
     async def run(self, sink: Sink) -> None:
-        """Raises SourceError if the directory cannot be listed at the start."""
+        """Follow the directory. Raises SourceError if the directory cannot be listed at the start."""
         try:
             if not self._root.is_dir():
                 raise NotADirectoryError(f"{self._root} is not a directory")

@@ -21,7 +21,10 @@ _ALSO = {"Namespace": keys.SYSTEM_NAMESPACE, "Gateway": keys.LINK, "ServiceExpor
 
 
 def keep_restrictions(kind: str, written: Tree, checked: Tree, faults: Sequence[Fault]) -> Tree:
-    """*checked* and *faults* are what `check_fields` has made of *written*."""
+    """Return the checked object, in which no faulty restriction has become an opening.
+
+    *checked* and *faults* are what `check_fields` has made of *written*.
+    """
     metadata = checked.get("metadata")
     if (checked is written and not faults) or not isinstance(metadata, dict):
         return checked

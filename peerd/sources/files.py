@@ -87,7 +87,10 @@ class Reader:
         self._leases_work = False
 
     def read(self, path: str, *, patient: bool) -> bytes:
-        """Raises OSError, or FileInUseError if *patient* is set and a program is writing the file."""
+        """Read a file.
+
+        Raises OSError, or FileInUseError if *patient* is set and a program is writing the file.
+        """
         with open(path, "rb") as file:  # noqa: PTH123 (a hot path)
             if patient and self._is_in_use(file.fileno()):
                 raise FileInUseError

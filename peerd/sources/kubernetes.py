@@ -304,7 +304,10 @@ class _Handler(KindObjects):
             self.complete.set()  # peerd starts without it
 
     def _mark_unreadable(self, *, is_unreadable: bool) -> None:
-        """Derivation must assume that a kind which we may not read has a policy for every waypoint."""
+        """Tell derivation whether this kind can be read.
+
+        Derivation must assume that a kind which we may not read has a policy for every waypoint.
+        """
         if self.kind in ATTACHED_KINDS:
             self._batcher.put(self.kind, ALL_UNREADABLE, Attached() if is_unreadable else None)
 
@@ -317,7 +320,7 @@ class _Failures:
         self._current: dict[Target, str] = {}
 
     def put(self, target: Target, problem: str) -> None:
-        """An empty *problem* clears the problem of *target*."""
+        """Set the problem of *target*. An empty *problem* clears it."""
         if problem:
             self._current[target] = problem
         else:

@@ -69,7 +69,7 @@ class KeyedLog:
         return loaded
 
     def put(self, group: str, name: str, value: bytes, *, replaces: bool) -> None:
-        """*replaces* says whether the name already had a value."""
+        """Store a value. *replaces* says whether the name already had a value."""
         self._change(group, name, value)
         self._superseded += replaces
 
@@ -250,7 +250,7 @@ class Table:
         return self._log.load().get("", {})
 
     def put(self, name: str, value: bytes, *, replaces: bool) -> None:
-        """*replaces* says whether the name already had a value."""
+        """Store a value. *replaces* says whether the name already had a value."""
         self._log.put("", name, value, replaces=replaces)
 
     def delete(self, name: str) -> None:

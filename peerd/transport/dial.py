@@ -126,7 +126,10 @@ async def connect(
 async def start_tls(
     pipe: Pipe, material: TlsMaterial, seconds: float | None = None, address: tuple[str, int] | None = None
 ) -> TlsPipe:
-    """Raises DialError. To name a root that we do not trust, it connects to *address* once more."""
+    """Start TLS on a connection.
+
+    Raises DialError. To name a root that we do not trust, it connects to *address* once more.
+    """
     with _step(DialStep.TLS):
         tls = TlsPipe(pipe, shared_client_context(material), material, server=False)
         try:

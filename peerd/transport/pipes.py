@@ -42,11 +42,11 @@ class SocketPipe:
         self._writer = writer
 
     async def read(self) -> bytes:
-        """Raises OSError."""
+        """Return the next bytes. Raises OSError."""
         return await self._reader.read(_CHUNK)
 
     async def write(self, data: bytes) -> None:
-        """Raises OSError."""
+        """Send bytes. Raises OSError."""
         if self._writer.is_closing():  # uvloop would raise RuntimeError
             raise ConnectionResetError("the connection has ended")
         self._writer.write(data)
@@ -72,7 +72,7 @@ class TlsPipe:
         self.uris: tuple[str, ...] = ()
 
     async def handshake(self) -> None:
-        """Raises HboneError if one end refuses the other."""
+        """Do the TLS handshake. Raises HboneError if one end refuses the other."""
         try:
             while True:
                 try:
@@ -91,11 +91,11 @@ class TlsPipe:
             raise HboneError(f"TLS: {error}") from error
 
     def certificate(self) -> PeerCertificate:
-        """Raises TlsError if the far end has several identities."""
+        """Return the far end's certificate. Raises TlsError if the far end has several identities."""
         return peer_certificate(self._tls, self._material)
 
     async def read(self) -> bytes:
-        """Raises HboneError if the far end refuses us."""
+        """Return the next bytes. Raises HboneError if the far end refuses us."""
         while True:
             try:
                 return self._tls.read(_CHUNK)

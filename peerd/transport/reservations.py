@@ -32,7 +32,7 @@ class Reservation:
         self.timer: asyncio.TimerHandle | None = None
 
     def received(self) -> None:
-        """The request is whole. It keeps its memory until it is released, however long we take."""
+        """Note that the request is whole. It keeps its memory until it is released, however long we take."""
         if self.timer is not None:
             self.timer.cancel()
             self.timer = None

@@ -121,7 +121,10 @@ def context_by_name(choose: Callable[[str], ssl.SSLContext | None]) -> ssl.SSLCo
 
 
 def named_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Raises TlsError if *material* is unusable."""
+    """Return a server's context that asks for no client certificate.
+
+    Raises TlsError if *material* is unusable.
+    """
     context = _empty_server_context(mutual=False)
     _load(context, material)
     return context
@@ -143,7 +146,10 @@ def handshake_failure(error: BaseException, material: TlsMaterial | None) -> str
 
 
 def client_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Verifies the server's chain, but not its host name. Raises TlsError if *material* is unusable."""
+    """Return a context that verifies the server's chain, but not its host name.
+
+    Raises TlsError if *material* is unusable.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_REQUIRED

@@ -220,7 +220,7 @@ class Tunnel:
         await self._http.answer(self.stream, status)
 
     async def read(self) -> bytes:
-        """Raises HboneError if the tunnel was reset."""
+        """Return the next bytes. Raises HboneError if the tunnel was reset."""
         while not self._buffer and self._ended is None:
             self._changed.clear()
             await self._changed.wait()

@@ -72,7 +72,7 @@ class DebugTypes:
                 await stream.send(self.answer(request.type_url, tuple(request.resource_names)))
 
     def answer(self, type_url: str, names: tuple[str, ...]) -> bytes:
-        """Raises StreamClosed (NOT_FOUND) for an unknown page."""
+        """Return the response to a debug request. Raises StreamClosed (NOT_FOUND) for an unknown page."""
         self._answers += 1
         nonce = f"{self._instance}-debug-{self._answers}"
         response = discovery.DiscoveryResponse(type_url=type_url, nonce=nonce, version_info=nonce)

@@ -180,7 +180,10 @@ class ClosedNames:
     def _missing_targets(
         self, info: ServiceInfo, name: _Name, groups: Sequence[PolicyGroup], own: PolicyGroup
     ) -> Iterator[_Gap]:
-        """A second policy with the same rules is as good as a second target."""
+        """Yield the gaps of a name that some of the Service's policies do not target.
+
+        A second policy with the same rules is as good as a second target.
+        """
         at = info.where, ATTACHED_FIELD, name.host
         missing = [each for each in own.policies if not _is_covered(each, groups)]
         reference = entry_reference(name.entry)

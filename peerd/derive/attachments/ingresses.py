@@ -66,7 +66,10 @@ class Ingresses:
         return {pods for gateway in gateways for pods in ctx.find(self._by_gateway, gateway)}
 
     def _selectors(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, tuple[str, Selection]]:
-        """A Gateway has Pods of its own, or its addresses name the Services of Pods that exist already."""
+        """Return the selectors of a Gateway's Pods.
+
+        A Gateway has Pods of its own, or its addresses name the Services of Pods that exist already.
+        """
         name, namespace = f"Gateway/{key}", gateway.metadata.namespace
         selectors = [{keys.GATEWAY_NAME: gateway.metadata.name}]
         for address in gateway.spec.addresses:

@@ -385,7 +385,10 @@ def in_order(routes: list[TrafficObject]) -> list[tuple[TrafficObject, RouteRule
 
 
 def _precedence(rule: RouteRule) -> tuple[int, ...]:
-    """The Gateway API prefers an exact path, a longer path, a method, and then more conditions."""
+    """Return a key that sorts rules in the order in which they are tried.
+
+    The Gateway API prefers an exact path, a longer path, a method, and then more conditions.
+    """
     matches = {each.name: each for each in rule.matches if each.name != ":port"}
     path = matches.pop(":path", _other(""))
     return path.how != "exact", -len(path.value), ":method" not in matches, -len(matches)

@@ -119,7 +119,10 @@ class TrafficObjects:
         )
 
     def _choosing_rules(self, ctx: Context, namespace: str, host: str) -> Iterator[TrafficObject]:
-        """A rule for exactly this *host* may be beside any ingress gateway."""
+        """Return the DestinationRules that choose among the clusters of *host*.
+
+        A rule for exactly this *host* may be beside any ingress gateway.
+        """
         namespaces = namespace, self._mesh.of(ctx).config.root_namespace
         return (
             rule
@@ -133,7 +136,10 @@ class TrafficObjects:
         return None if can_refuse(kind, obj) else read_traffic_object(kind, obj, self._domain)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        """An object that is made for the global name replaces all objects of its kind."""
+        """Report the routes and rules that a Service's global names lack.
+
+        An object that is made for the global name replaces all objects of its kind.
+        """
         if scoped.definition is None or is_narrow(key) or not scoped.has_global_names:
             return {}
         info, problems = scoped.info, {}

@@ -15,7 +15,10 @@ from peerd.model.problems.names import NameProblem
 def dead_aliases(
     engine: Engine, given: Given, added: Collection[str, WireService]
 ) -> Collection[str, Diagnostic]:
-    """*added* has the names that peerd adds, by `<namespace>/<host>`."""
+    """Report the ExternalName Services that lead to a name which peerd adds.
+
+    *added* has the names that peerd adds, by `<namespace>/<host>`.
+    """
 
     def check(ctx: Context, _key: str, alias: Service) -> dict[str, Diagnostic]:
         host = alias.spec.external_name.lower().removesuffix(".")

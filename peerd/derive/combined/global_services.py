@@ -212,7 +212,10 @@ class GlobalServices:
         )
 
     def _if_ours(self, ctx: Context, key: tuple[str, str], local: Definition) -> Definition | None:
-        """An ordinary name without a Service needs a ServiceEntry, so it follows `--global-names`."""
+        """Return the definition of an ordinary name if peerd may serve it.
+
+        An ordinary name without a Service needs a ServiceEntry, so it follows `--global-names`.
+        """
         if ctx.get(self._hostnames.table, local.key) is not None:
             return local
         return (
@@ -310,7 +313,10 @@ class GlobalServices:
         return tuple(sorted((*services, *added), key=lambda entry: entry.service))
 
     def _is_defined_here(self, ctx: Context) -> bool:
-        """A global name never replaces an object of this cluster that has the same host name."""
+        """Return whether a local object defines this host name.
+
+        A global name never replaces an object of this cluster that has the same host name.
+        """
         return ctx.same(self._hostnames.table) is not None
 
     def _service(self, ctx: Context, _key: str, name: GlobalName) -> WireService | None:
@@ -431,5 +437,5 @@ def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnost
 
 
 def _ports(_ctx: Context, key: str, service: WireService) -> ServicePorts | None:
-    """A closed name has no ports, and so gets no endpoints."""
+    """Return the ports of a name. A closed name has no ports, and so gets no endpoints."""
     return ServicePorts(key, service.ports) if service.ports else None

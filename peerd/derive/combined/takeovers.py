@@ -111,7 +111,10 @@ class Takeovers:
         return {service: shared(TakeoverPolicy(reach.takeover, reach.by_rule, not reach.opted_out))}
 
     def _can_have_peers(self, ctx: Context, own: ServiceInfo) -> bool:
-        """The host of a user's ServiceEntry never can. In mode beside, a Service gets no identities (D25)."""
+        """Return whether a local host name can get the endpoints of peers.
+
+        The host of a user's ServiceEntry never can. In mode beside, a Service gets no identities (D25).
+        """
         if self._settings.mode.has_mirrors:
             return self._istiod_scope.is_global(ctx, own)
         # A waypoint's Service would take the calls of unshared services along. Shared ones fail over by name.

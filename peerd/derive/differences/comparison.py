@@ -116,7 +116,10 @@ def _selecting(pod: Pod, digests: PolicyDigests) -> Iterator[SelectorDigest]:
 
 
 def _rules(pod: Pod, digests: PolicyDigests, reading: int) -> Hashable:
-    """A digest of rules is the sum of their hashes, so the digests of several selectors add up."""
+    """Return the digest of all rules that apply to a Pod.
+
+    A digest of rules is the sum of their hashes, so the digests of several selectors add up.
+    """
     parts = (digests.authorization, *(each.authorization for each in _selecting(pod, digests)))
     return sum(part[reading] for part in parts) % (1 << 64)
 

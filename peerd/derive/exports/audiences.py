@@ -93,7 +93,10 @@ class Audiences:
         return None if peers.unpinned or own in peers.holders else tuple(sorted(peers.holders))
 
     def allows_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
-        """The gateway sees no certificate on that port, so it cannot keep any cluster out."""
+        """Return whether a service may be offered on the gateway's port for sidecars.
+
+        The gateway sees no certificate on that port, so it cannot keep any cluster out.
+        """
         audience = self.of(ctx, scoped) or ctx.get(self.importers, ONLY)
         return audience is None or audience.open_to_sidecars
 
@@ -190,7 +193,10 @@ class Audiences:
 
 
 def _is_restricted(scoped: ScopedService) -> bool:
-    """The names of a cluster or a Pod have the audience too, but the whole service reports its problems."""
+    """Return whether this is a whole service with `export-to`.
+
+    The names of a cluster or a Pod have the audience too, but the whole service reports its problems.
+    """
     definition = scoped.definition
     return scoped.export_to is not None and definition is not None and not is_narrow(definition.name)
 
@@ -200,6 +206,9 @@ def _placed(problems: Iterable[Diagnostic], where: str, field: str) -> dict[str,
 
 
 def _about(clusters: Iterable[str], problem: Diagnostic) -> Diagnostic:
-    """A warning may concern all peers, so only an error lists the clusters, which it leaves out."""
+    """Return *problem* with the clusters that it leaves out.
+
+    A warning may concern all peers, so only an error lists the clusters, which it leaves out.
+    """
     left_out = sorted(clusters) if problem.severity is Level.ERROR else ()
     return msgspec.structs.replace(problem, clusters=tuple(left_out))

@@ -103,7 +103,10 @@ def _is_chosen(exported: ExportedWorkload) -> bool:
 
 
 def _is_candidate(workload: Workload, local: str) -> bool:
-    """A candidate need not be ready, but it must use HBONE so that callers can check its identity."""
+    """Return whether a workload serves a global name, and peers on our network could call it.
+
+    A candidate need not be ready, but it must use HBONE so that callers can check its identity.
+    """
     for entry in workload.services:
         if not entry.service.endswith(local):
             has_address = bool(workload.addresses) and not workload.withheld

@@ -30,7 +30,10 @@ _WITHOUT_ZTUNNEL = {
 
 
 def _is_exported(scoped: ScopedService) -> bool:
-    """The name of one cluster or Pod shares the obstacles of its whole service."""
+    """Return whether this is a whole exported service.
+
+    The name of one cluster or Pod shares the obstacles of its whole service.
+    """
     return scoped.definition is not None and not is_narrow(scoped.definition.name)
 
 
@@ -125,7 +128,10 @@ class Obstacles:
                 yield ReachProblem.NoTargetPort(scoped.info.where, "spec.ports", number, target)
 
     def _undeclared_ports(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        """This is only a warning, because a program may listen on a port that its container does not list."""
+        """Report the target ports that no Pod of the Service declares.
+
+        This is only a warning, because a program may listen on a port that its container does not list.
+        """
         if scoped.info.source != SERVICE:
             return {}
         templates = ctx.find(self._endpoints.templates, scoped.info.key)
@@ -205,7 +211,10 @@ class Obstacles:
 
 
 def _problems(_ctx: Context, _key: str, obstacles: Sequence[Diagnostic]) -> dict[str, Diagnostic]:
-    """A Service without Pods is the usual way to call a name of other clusters, and no problem."""
+    """Return the obstacles that count as problems.
+
+    A Service without Pods is the usual way to call a name of other clusters, and no problem.
+    """
     return {str(each) + each.manifest: each for each in obstacles if each.severity is not Level.INFO}
 
 

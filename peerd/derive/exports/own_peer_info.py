@@ -76,7 +76,7 @@ class OwnPeerInfo:
         return {port.port: port.node_port for service in services for port in service.spec.ports}
 
     def _check_network(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """The most common configuration mistake is that the Gateway's label names the wrong network."""
+        """Report a Gateway whose label names another network than the cluster's, a common mistake."""
         label, network = gateway.metadata.labels.get(keys.NETWORK, ""), self._mesh.of(ctx).network
         if not label or label == network:
             return {}

@@ -65,7 +65,10 @@ def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
 
 
 def _accounts_of(_uid: str, workload: Workload) -> Iterable[tuple[_AccountKey, int]]:
-    """A workload that is not ready counts too, because it may start to answer at any moment (D27)."""
+    """Count a workload's account once for each of its services.
+
+    A workload that is not ready counts too, because it may start to answer at any moment (D27).
+    """
     account = workload.service_account or "default"
     if has_ztunnel(workload):
         return [((entry.service, workload.namespace, account, False), 1) for entry in workload.services]
@@ -213,7 +216,10 @@ class Summaries:
         return told
 
     def _named_pods(self, ctx: Context, narrowed: Narrowed) -> Iterable[NamedPod]:
-        """A name is ready only after it has its address: until then, our ztunnels refuse calls to it."""
+        """Yield the Pods that have a name of their own.
+
+        A name is ready only after it has its address: until then, our ztunnels refuse calls to it.
+        """
         for hostname, pods in narrowed.pods.items():
             service, names = narrowed.services.get(hostname), tuple(pod.name for pod in pods)
             ready = service is not None and bool(self.capacity(ctx, service))

@@ -104,5 +104,8 @@ def _services_of(_uid: str, workload: Workload) -> Iterable[str]:
 
 
 def _name(service: FederatedService, port: int) -> str:
-    """A bridge adds Envoy clusters, which wait for their endpoints. So it renames the endpoints."""
+    """Return the name of the endpoints that a port has for sidecars.
+
+    A bridge adds Envoy clusters, which wait for their endpoints. So it renames the endpoints.
+    """
     return f"{service.resource_name}:{port}/{'bridged' if service.bridge else 'sidecars'}"

@@ -59,7 +59,10 @@ class DuplicateLinks:
         )
 
     def _counted(self, links: Sequence[_Link]) -> list[_Link]:
-        """A mirror has one set of gateways, so it must not mix two clusters, nor go to a newcomer."""
+        """Return the links that count, among those that lead to one cluster id.
+
+        A mirror has one set of gateways, so it must not mix two clusters, nor go to a newcomer.
+        """
         accepted = sorted(link for link in links if link.lineage is not None)
         if not self._has_mirrors:
             return accepted

@@ -185,7 +185,10 @@ def _has_ports(address: DataPlaneAddress) -> bool:
 
 
 def recorded_entrances(gateway: Gateway) -> GatewayRecord:
-    """The result is empty if the Gateway's addresses have changed since its status was written."""
+    """Return the entrances that a Gateway's status records.
+
+    The result is empty if the Gateway's addresses have changed since its status was written.
+    """
     dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
     addresses = gateway.status.addresses
     if dialled != tuple(address.value for address in addresses if address.type in _ORDINARY):

@@ -100,5 +100,8 @@ def _services(imported: Import) -> Iterator[FederatedService]:
 
 
 def _capacity(whole: FederatedService, pod: NamedPod) -> tuple[Capacity, ...]:
-    """A single Pod needs no locality, because there is nothing nearer to prefer."""
+    """Return the capacity of one Pod's name.
+
+    A single Pod needs no locality, because there is nothing nearer to prefer.
+    """
     return (Capacity(whole.capacity[0].network, Locality(), 1),) if pod.ready and whole.capacity else ()

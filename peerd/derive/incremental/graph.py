@@ -514,6 +514,6 @@ class Aggregate(Collection[K2, Total], Generic[K2]):
         sums[1] += amount
 
     def run(self, key: Any) -> None:
-        """A group without contributions has no record."""
+        """Store the new total of a group. A group without contributions has no record."""
         records, amount = self._sums.pop(key)
         self.set(key, Total(records, amount) if records else None)

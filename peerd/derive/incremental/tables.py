@@ -155,7 +155,7 @@ class Collection(Generic[K, V]):
         raise NotImplementedError
 
     def unwatched(self, key: K) -> None:
-        """A hook that runs when *key* loses its last watcher in one edge."""
+        """React when *key* loses its last watcher in one edge. Subclasses may override this."""
 
     def run(self, key: Any) -> None:
         """Update one dirty key."""

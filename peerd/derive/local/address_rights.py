@@ -62,7 +62,10 @@ class AddressRights:
         return Right.MACHINES if is_free else Right.NONE
 
     def _is_listed(self, namespace: str, address: bytes) -> bool:
-        """A wide block, such as 0.0.0.0/0, does not include loopback and link-local addresses."""
+        """Return whether an address is in a range that is listed for the namespace.
+
+        A wide block, such as 0.0.0.0/0, does not include loopback and link-local addresses.
+        """
         return any(
             each.block is not None
             and ip_address(address) in each.block

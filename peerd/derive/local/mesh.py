@@ -235,7 +235,10 @@ class Mesh:
         )
 
     def _network_label(self, ctx: Context) -> str | None:
-        """The system namespace's label overrides our network setting (wire-contract §4.2, decision D6)."""
+        """Return the network that the system namespace's label names.
+
+        The system namespace's label overrides our network setting (wire-contract §4.2, decision D6).
+        """
         system = ctx.get(self.namespaces, self.settings.system_namespace)
         return None if system is None else system.labels.get(keys.NETWORK)
 

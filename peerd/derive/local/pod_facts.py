@@ -35,7 +35,10 @@ class NodeEntrance(Record, frozen=True):
 
 
 def node_entrance(node: Node) -> NodeEntrance | None:
-    """An external address is preferred. A node without conditions, as in a file, counts as ready."""
+    """Return the address at which peers can reach a node's ports.
+
+    An external address is preferred. A node without conditions, as in a file, counts as ready.
+    """
     conditions = {each.type: each.status for each in node.status.conditions}
     ready = (
         conditions.get("Ready", "True") == "True"
@@ -98,7 +101,10 @@ class PodName(Record, frozen=True):
 
 
 def pod_name(pod: Pod) -> PodName | None:
-    """A Pod has its name before it has an address, so that the name stays while the Pod is replaced."""
+    """Return a Pod's host name, if it has one.
+
+    A Pod has its name before it has an address, so that the name stays while the Pod is replaced.
+    """
     meta, spec = pod.metadata, pod.spec
     if not spec.hostname or not spec.subdomain or pod.status.phase in {"Succeeded", "Failed"}:
         return None
@@ -154,7 +160,10 @@ def named_ports(pod: Pod) -> tuple[tuple[str, int], ...]:
 
 
 def declared_ports(pod: Pod) -> tuple[int, ...]:
-    """A container that lists no ports may listen anywhere. Then nothing is known about the Pod."""
+    """Return the TCP ports that a Pod's containers list.
+
+    A container that lists no ports may listen anywhere. Then nothing is known about the Pod.
+    """
     if not all(container.ports for container in pod.spec.containers):
         return ()
     ports = (port for each in (*pod.spec.containers, *pod.spec.init_containers) for port in each.ports)
@@ -179,7 +188,10 @@ def pod_shape(pod: Pod) -> PodShape:
 def pod_facts(
     pod: Pod, shape_of: Callable[[Pod], PodShape] = pod_shape
 ) -> tuple[PodFacts | None, tuple[Diagnostic, ...]]:
-    """The facts are None if the Pod is not a workload: it has finished, or has no valid IP address."""
+    """Return what derivation needs of a Pod, and the Pod's problems.
+
+    The facts are None if the Pod is not a workload: it has finished, or has no valid IP address.
+    """
     status, meta = pod.status, pod.metadata
     if status.phase in {"Succeeded", "Failed"}:
         return None, ()

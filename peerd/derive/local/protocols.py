@@ -42,7 +42,10 @@ def for_ztunnels(protocol: str) -> AppProtocol:
 
 
 def for_peers(protocol: str) -> AppProtocol:
-    """A database counts as TCP, so that the peer's Envoys let its server speak first."""
+    """Return the protocol that peers are told.
+
+    A database counts as TCP, so that the peer's Envoys let its server speak first.
+    """
     return _FOR_PEERS.get(protocol, AppProtocol.UNKNOWN)
 
 

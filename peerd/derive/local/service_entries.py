@@ -56,7 +56,7 @@ def resolution_of(entry: ServiceEntry) -> str:
 
 
 def may_allocate(entry: ServiceEntry) -> bool:
-    """The conditions are in wire-contract §4.4."""
+    """Return whether a ServiceEntry gets an automatic address (wire-contract §4.4)."""
     return (
         not entry.spec.addresses
         and resolution_of(entry) != "NONE"

@@ -27,7 +27,7 @@ class SliceFacts(Record, frozen=True):
 
 
 def slice_facts(slice_: EndpointSlice) -> SliceFacts | None:
-    """A slice of host names is ignored."""
+    """Return what derivation needs of an EndpointSlice, or None if it has host names."""
     if slice_.address_type == "FQDN":
         return None
     meta = slice_.metadata

@@ -172,7 +172,10 @@ def _oldest(definitions: tuple[Definition, ...]) -> Definition:
 
 
 def _family(own: Definition | None, definitions: tuple[Definition, ...]) -> IPFamilies:
-    """A single family also suits the clusters whose endpoints listen on both."""
+    """Return the IP family of a global name: our own, or else the oldest that a cluster names.
+
+    A single family also suits the clusters whose endpoints listen on both.
+    """
     if own is not None and own.ip_family:
         return own.ip_family
     single = tuple(filter(_FAMILY, definitions))

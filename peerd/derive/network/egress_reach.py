@@ -118,7 +118,10 @@ def _may_be(peer: NetworkPolicyPeer, home: str, gateway: End) -> bool:
 
 
 def _has_all_pods(peer: NetworkPolicyPeer, gateways: list[End]) -> bool:
-    """The addresses of equal Pods are not known. An ipBlock usually holds all Pods of a cluster, or none."""
+    """Return whether an entry of a rule's `to` selects all Pods of the cluster.
+
+    The addresses of equal Pods are not known. An ipBlock usually holds all Pods of a cluster, or none.
+    """
     if peer.ip_block is not None:
         return any(_may_be(peer, "", gateway) for gateway in gateways if gateway.ranges)
     return peer.namespace_selector == _ALL == (peer.pod_selector or _ALL)

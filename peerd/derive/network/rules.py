@@ -127,7 +127,10 @@ def _allows(
 
 
 def is_port(entry: NetworkPolicyPort, port: int, destination: End) -> bool:
-    """A name stands for a port of the destination's containers, in an egress rule too."""
+    """Return whether an entry of a rule's `ports` matches *port*.
+
+    A name stands for a port of the destination's containers, in an egress rule too.
+    """
     if (entry.protocol or "TCP") != "TCP":
         return False
     if isinstance(entry.port, str):

@@ -48,7 +48,7 @@ _EXEMPT = (MtlsMode.PERMISSIVE, MtlsMode.DISABLE)
 
 
 def static_strict_policy(root_namespace: str) -> Authorization:
-    """This policy denies callers without a principal. It is sent if any PeerAuthentication exists."""
+    """Return the policy that denies callers without a principal. Any PeerAuthentication needs it."""
     return Authorization(
         STATIC_STRICT,
         root_namespace,

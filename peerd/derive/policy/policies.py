@@ -189,7 +189,10 @@ def _sent(_ctx: Context, _key: str, info: PolicyInfo) -> dict[str, Authorization
 
 
 def _inexact(_ctx: Context, _key: str, info: PolicyInfo) -> dict[str, bool]:
-    """A policy with a problem may differ from what its author wrote."""
+    """Return the name of a policy if it has a problem.
+
+    A policy with a problem may differ from what its author wrote.
+    """
     return {info.policy.resource_name: True} if info.policy is not None and info.diagnostics else {}
 
 

@@ -32,7 +32,10 @@ class Place(NamedTuple):
 
 
 def selector_of(policy: AuthorizationPolicy | PeerAuthentication) -> labels.Labels:
-    """An empty selector is the same as none: the policy is for its whole namespace, or for the mesh."""
+    """Return the labels that a policy selects.
+
+    An empty selector is the same as none: the policy is for its whole namespace, or for the mesh.
+    """
     selector = policy.spec.selector
     return labels.freeze(selector.match_labels) if selector and selector.match_labels else ()
 

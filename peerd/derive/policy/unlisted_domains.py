@@ -60,7 +60,10 @@ class UnlistedDomains:
         return {policy.resource_name: policy}
 
     def _check(self, ctx: Context, key: str, peer: RemotePeer) -> dict[str, Diagnostic]:
-        """The ztunnels that istiod serves do not get the rule."""
+        """Report a peer on our network that can call although its trust domain is not listed.
+
+        The ztunnels that istiod serves do not get the rule.
+        """
         if not self._given.settings.mode.istiod_serves_ztunnels:
             return {}
         accepted = accepted_domains(ctx, self._given)

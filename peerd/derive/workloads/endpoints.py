@@ -137,7 +137,10 @@ class Endpoints:
         return sorted(self.hostnames.selecting.find(ctx, namespace, dict(frozen)), key=lambda info: info.key)
 
     def routes(self, ctx: Context, namespace: str, all_labels: Mapping[str, str]) -> Routes:
-        """A waypoint's own Pod has no waypoint (wire-contract §4.5)."""
+        """Return the waypoint or the tunnel of a workload.
+
+        A waypoint's own Pod has no waypoint (wire-contract §4.5).
+        """
         own = self._waypoints.instance(ctx, namespace, all_labels)
         if own is not None:
             return Routes(tunnel=own.tunnel)

@@ -64,7 +64,10 @@ class Ownership:
         return Right.NONE if right is Right.FOREIGN and is_elsewhere else right
 
     def _first(self, ctx: Context, place: NetworkAddress, entries: tuple[Written, ...]) -> tuple[str, str]:
-        """The right comes before the age, because a user can write a new address into an old entry."""
+        """Return the age and namespace of the claim that wins an address.
+
+        The right comes before the age, because a user can write a new address into an old entry.
+        """
         claims = sorted({(each.created, each.workload.namespace) for each in entries})
         return min(claims, key=lambda claim: self._right(ctx, claim[1], place))
 

@@ -103,7 +103,10 @@ class Pods:
         return self._endpoints.global_services.expand(ctx, (entry,))
 
     def _copy(self, ctx: Context, _key: tuple[str, int], reference: PodReference) -> dict[str, Workload]:
-        """A slice may name a Pod of another namespace, but must not change that Pod's own workload."""
+        """Return a copy of a Pod's workload for the Service whose slice names it.
+
+        A slice may name a Pod of another namespace, but must not change that Pod's own workload.
+        """
         pod, workload = ctx.get(self._pods, reference.pod), ctx.get(self.wire, reference.pod)
         if pod is None or workload is None or not (services := self._services(ctx, pod, reference)):
             return {}

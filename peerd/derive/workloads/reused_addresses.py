@@ -27,7 +27,10 @@ class ReusedAddresses:
         self.lost = engine.index("lost addresses by Pod", losers, lambda key, _address: (key[0],))
 
     def has_lost(self, ctx: Context, pod: PodFacts) -> bool:
-        """The caller's collection must be joined with `lost`."""
+        """Return whether another Pod or a node has taken this Pod's address.
+
+        The caller's collection must be joined with `lost`.
+        """
         if ctx.same(self.lost) is not None:
             return True
         if pod.terminating and not pod.host_network:
@@ -36,7 +39,9 @@ class ReusedAddresses:
 
 
 def _former_owners(sharing: tuple[PodFacts, ...]) -> list[PodFacts]:
-    """A Pod loses to a newer Pod in the same or a better state. A terminating Pod loses to any ready Pod.
+    """Return the Pods that have lost an address which they share.
+
+    A Pod loses to a newer Pod in the same or a better state. A terminating Pod loses to any ready Pod.
 
     Otherwise both stay, because nothing says which status is outdated.
     """

@@ -72,7 +72,10 @@ class Api:
     # -- EC2 ---------------------------------------------------------------------------------------------
 
     def _instances(self, known: Collection[str]) -> Found:
-        """Stopped instances are listed too, so that their end is a fact and not a conclusion."""
+        """List the instances with our tags, and those that are *known*.
+
+        Stopped instances are listed too, so that their end is a fact and not a conclusion.
+        """
         members = self._filtered(
             {f"tag:{key}": [_literal(text)] for key, text in self._settings.tags.items()}
         )

@@ -68,7 +68,10 @@ class AwsReader:
             await asyncio.sleep(backoff.next() if found.failure else seconds * random.uniform(0.8, 1.0))
 
     def _look_in_thread(self, names: Collection[str]) -> asyncio.Future[Found]:
-        """A thread of `asyncio.to_thread` would keep peerd from ending while AWS does not answer."""
+        """Ask AWS in a daemon thread.
+
+        A thread of `asyncio.to_thread` would keep peerd from ending while AWS does not answer.
+        """
         result: Future[Found] = Future()
         result.set_running_or_notify_cancel()
         threading.Thread(target=lambda: result.set_result(self._look(names)), daemon=True).start()

@@ -29,7 +29,7 @@ class TagError(Exception):
 
 
 def entry_of(member: Member, settings: Aws, namespaces: Namespaces) -> WorkloadEntry:
-    """Raises TagError."""
+    """Return the WorkloadEntry that a member's tags describe. Raises TagError."""
     tags = {
         key: value.strip() for key, value in member.tags.items() if key not in settings.tags or key in _KNOWN
     }
@@ -61,7 +61,10 @@ def entry_of(member: Member, settings: Aws, namespaces: Namespaces) -> WorkloadE
 
 
 def _check_keys(tags: Mapping[str, str]) -> None:
-    """A misspelt key must not go unnoticed: a default would take the place of its value."""
+    """Raise TagError for an unknown tag with our prefix.
+
+    A misspelt key must not go unnoticed: a default would take the place of its value.
+    """
     for key in tags:
         if key not in _KNOWN and _OURS.match(key):
             (meant,) = difflib.get_close_matches(key.lower(), _KNOWN, 1, 0)
@@ -71,7 +74,10 @@ def _check_keys(tags: Mapping[str, str]) -> None:
 
 
 def _chosen(tags: Mapping[str, str], key: str, allowed: Collection[str], what: str) -> str:
-    """The tag may be left out if there is only one choice."""
+    """Return a tag's value, which must be one of *allowed*.
+
+    The tag may be left out if there is only one choice.
+    """
     if key not in tags and len(allowed) == 1:
         return next(iter(allowed))
     if tags.get(key) in allowed:

@@ -137,7 +137,7 @@ class LabelSelector(KubeRecord, frozen=True):
     match_expressions: tuple[LabelRequirement, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """An empty selector matches everything."""
+        """Return whether this selects *labels*. An empty selector matches everything."""
         return self.match_labels.items() <= labels.items() and all(
             requirement.matches(labels) for requirement in self.match_expressions
         )

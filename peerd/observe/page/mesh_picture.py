@@ -86,7 +86,10 @@ def group(sites: Sequence[Site]) -> tuple[Site, ...]:
 
 
 def _bend(start: _Point, end: _Point) -> _Point:
-    """A link to the middle site is straight. A link between two outer sites is an arc."""
+    """Return the point towards which a link bends.
+
+    A link to the middle site is straight. A link between two outer sites is an arc.
+    """
     half = ((start[0] + end[0]) / 2, (start[1] + end[1]) / 2)
     if _MIDDLE in (start, end):
         return half

@@ -65,7 +65,7 @@ def of_problem(word: str, problem: Diagnostic) -> Verdict:
 
 
 def worst_first(*verdicts: Verdict) -> tuple[Verdict, ...]:
-    """The page shows the first verdict as the state of an item."""
+    """Sort verdicts, the worst first. The page shows the first verdict as the state of an item."""
     return tuple(sorted(verdicts, key=lambda verdict: verdict.level, reverse=True))
 
 
@@ -174,7 +174,10 @@ def member(cluster: MeshCluster) -> Verdict:
 
 
 def flow(traffic: Flow) -> Verdict:
-    """What another cluster reports is at most a warning here, like its broken links."""
+    """Judge the traffic between two clusters.
+
+    What another cluster reports is at most a warning here, like its broken links.
+    """
     counts, report = traffic
     if report.state is State.STALE:
         return Verdict(Level.UNKNOWN, "stale", f"these are the last numbers of {report.cluster}")

@@ -100,7 +100,10 @@ def mirrors(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def _former_secrets(here: ClusterFacts) -> Iterator[Finding]:
-    """A change of peerd's mode or revision leaves the Secret behind, and peerd has no right on it then."""
+    """Report the mirrors' Secrets that no peerd uses any more.
+
+    A change of peerd's mode or revision leaves the Secret behind, and peerd has no right on it then.
+    """
     if any("mirrors" in replica.problems for replica in here.replicas):
         return  # that replica may keep it
     kept = {(replica.namespace, view.secret) for replica in here.replicas if (view := replica.page(MIRRORS))}

@@ -90,7 +90,10 @@ def _not_compared(gap: _Gap) -> Finding:
 
 
 def _differing(mesh: Mesh, views: Mapping[str, _Service]) -> Finding:
-    """*views* has what each cluster says about one service. The view with the most clusters counts."""
+    """Report how the policies of a service differ.
+
+    *views* has what each cluster says about one service. The view with the most clusters counts.
+    """
     seen = sorted((each for view in views.values() for each in view.differences), key=_size)
     widest = {each.aspect: each for each in seen}
     differing = [widest[aspect] for aspect in Aspect if aspect in widest]
@@ -179,6 +182,9 @@ def _diff(mesh: Mesh, sides: Sequence[str], *words: str) -> str:
 
 
 def _context(mesh: Mesh, cluster: str) -> str:
-    """The context of a cluster that was not named is unknown. It is often the cluster's id."""
+    """Return the context to name in a command for *cluster*.
+
+    The context of a cluster that was not named is unknown. It is often the cluster's id.
+    """
     facts = mesh.find(cluster)
     return cluster if facts is None else facts.context

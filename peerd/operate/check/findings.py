@@ -61,7 +61,7 @@ def only(level: Level, text: str, obj: str = "", *, fix: str = "") -> Line:
 
 
 def line_of(findings: Sequence[Finding], fine: str = "", part: str = "", *, listed: bool = False) -> Line:
-    """The line says *fine* if no finding is a problem."""
+    """Return the line of one check. It says *fine* if no finding is a problem."""
     return Line(summary(findings, fine), tuple(findings), part, listed)
 
 

@@ -200,7 +200,10 @@ def _kept(here: ClusterFacts, link: Link, row: PeerRow) -> str:
 
 
 def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
-    """A one-way link to this cluster is valid. Warn only if the other cluster shares services."""
+    """Report the clusters that link to this one without a link back.
+
+    A one-way link to this cluster is valid. Warn only if the other cluster shares services.
+    """
     linked = {link.cluster for link in here.links}
     for other in mesh.clusters:
         if other is here or other.problem or other.name in linked or other.name == here.name:

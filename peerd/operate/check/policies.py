@@ -62,6 +62,9 @@ def _binds_domain(condition: Condition) -> bool:
 
 
 def _passes_any_domain(condition: Condition) -> bool:
-    """An ALLOW lets pass whom it names. A DENY lets pass whom it leaves out."""
+    """Return whether a condition lets callers of any trust domain pass.
+
+    An ALLOW lets pass whom it names. A DENY lets pass whom it leaves out.
+    """
     has_suffix = condition.attribute == PRINCIPAL and any(each.startswith("*") for each in condition.values)
     return not condition.refuses and (has_suffix or condition.attribute in {NAMESPACE, ACCOUNT})

@@ -97,7 +97,10 @@ def _scoped_namespaces(here: ClusterFacts) -> set[str]:
 def _service(
     here: ClusterFacts, tree: Tree, problems: Mapping[tuple[str, str], Sequence[Diagnostic]]
 ) -> Iterator[Finding]:
-    """A condition says since when a problem lasts. If peerd cannot be asked, it is all that is known."""
+    """Report the problems of one Service.
+
+    A condition says since when a problem lasts. If peerd cannot be asked, it is all that is known.
+    """
     by_type, name = conditions(tree), f"Service/{key_of(tree)}"
     for kind, (bad, works) in _CONDITIONS.items():
         condition = by_type.get(kind)

@@ -89,7 +89,7 @@ class Direction(Record, frozen=True):
 
 
 async def read_member(cluster: Cluster, number: int) -> Member:
-    """Raises the same errors as `read_side`."""
+    """Read a cluster that takes part in the test. Raises the same errors as `read_side`."""
     side = await read_side(cluster)
     if side.overview.mode.has_mirrors and not await cluster.client.list(POD, labels="app=ztunnel"):
         raise NotDoneError(

@@ -77,7 +77,10 @@ class Sandbox:
         return copied
 
     async def wait_for_pods(self, seconds: float) -> None:
-        """Raises NotDoneError if a Pod is not ready after *seconds*, or has ended."""
+        """Wait until all Pods are ready.
+
+        Raises NotDoneError if a Pod is not ready after *seconds*, or has ended.
+        """
         loop = asyncio.get_running_loop()
         end = loop.time() + seconds
         while True:
@@ -118,7 +121,10 @@ class Sandbox:
                 return
 
     async def wait_until_gone(self, seconds: float) -> None:
-        """Raises NotDoneError if Kubernetes has not removed the namespace after *seconds*."""
+        """Wait until the namespace is gone.
+
+        Raises NotDoneError if Kubernetes has not removed the namespace after *seconds*.
+        """
         loop = asyncio.get_running_loop()
         end = loop.time() + seconds
         while own := await self._own():

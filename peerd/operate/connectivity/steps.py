@@ -78,7 +78,7 @@ class Steps:
         return {"bytesPerSecond": 2 * LARGE / answer.seconds}
 
     async def denied(self) -> Figures:
-        """The neighbour calls the port that only clients may call.
+        """Check that the neighbour is refused on the port that only clients may call.
 
         A broken path also refuses calls. So the port must answer the client, and the name must answer the
         neighbour on the other port.
@@ -99,11 +99,11 @@ class Steps:
         return {}
 
     async def failover(self) -> Figures:
-        """The neighbour has just stopped being ready. Calls must move to the target, and none may fail."""
+        """Check that calls move to the target without a failure, now that the neighbour is not ready."""
         return {"seconds": await self._settle(self._shared, self._server, _STEADY)}
 
     async def back(self) -> Figures:
-        """The neighbour has just become ready again."""
+        """Check that calls return, now that the neighbour is ready again."""
         return {"seconds": await self._settle(self._shared, self._neighbour, self._near)}
 
     async def _make(self, call: Call, size: int = 1) -> Answer:

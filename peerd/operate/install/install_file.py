@@ -248,7 +248,7 @@ class _Reader:
                 self.warnings.append(f"{key}: has no meaning for peerd")
 
     def read(self, spec: dict[Any, Any]) -> InstallFile:
-        """The result is invalid if `problems` is not empty."""
+        """Read an install file. The result is invalid if `problems` is not empty."""
         given: dict[str, Any] = {}
         for name, value in self._fields(spec):
             if given.setdefault(name, value) != value:  # once nested, and once with a dot

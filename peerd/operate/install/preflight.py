@@ -164,7 +164,10 @@ class Preflight:
         return not self.wanted.ca_address and "--ca-addr=" in ask(running_arguments(self.wanted, self._tools))
 
     def _moves(self, planned: tuple[Release, ...]) -> Iterator[str]:
-        """A second copy in another namespace would fight with the first."""
+        """Yield a refusal for each release that is installed in another namespace.
+
+        A second copy in another namespace would fight with the first.
+        """
         listed = json.loads(ask(f"{self._tools.helm} list --all-namespaces --filter {_NAMES} --output json"))
         for release in planned:
             places = [each["namespace"] for each in listed if each["name"] == release.name]

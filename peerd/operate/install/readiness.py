@@ -112,7 +112,10 @@ def unready(trees: Sequence[Tree], names: set[str]) -> Iterator[Unready]:
 
 
 def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unready]:
-    """The gateway's Deployment comes from peerd, which after an upgrade must first put *image* there."""
+    """Yield why a gateway is not ready.
+
+    The gateway's Deployment comes from peerd, which after an upgrade must first put *image* there.
+    """
     # After a switch to node ports, the status still tells of the load balancer for a moment.
     needs_balancer = gateway["metadata"]["annotations"].get(keys.SERVICE_TYPE.name) != "nodeport"
     accepted = _condition(gateway, "Accepted")

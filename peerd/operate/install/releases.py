@@ -188,7 +188,10 @@ class _Plan:
         return self._ours("peerd", "The control plane", values, scale)
 
     def peering(self) -> Release:
-        """The values list no links, so an upgrade keeps the links of the installed release."""
+        """Return the release of the chart `peering`.
+
+        The values list no links, so an upgrade keeps the links of the installed release.
+        """
         values = {"cluster": self._wanted.cluster, "network": self._wanted.network}
         deployment: Values = {"replicas": self._scale.gateways}
         if self._wanted.pull_secrets:
@@ -203,7 +206,10 @@ class _Plan:
         return Release(name, purpose, self._wanted.charts, name, __version__, self._wanted.namespace, merged)
 
     def _merge(self, release: str, fixed: Values, defaults: Values) -> Values:
-        """The user's values override *defaults*, but must not differ from *fixed*."""
+        """Return all values of a release.
+
+        The user's values override *defaults*, but must not differ from *fixed*.
+        """
         own = self._wanted.values.get(release) or {}
         if not isinstance(own, Mapping):
             self.problems.append(f"values.{release}: is not a mapping; write Helm values below it, indented")

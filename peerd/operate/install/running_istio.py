@@ -113,7 +113,7 @@ class Istio(Record, frozen=True):
 
 
 async def read_istio(cluster: Cluster) -> Istio:
-    """Raises NotDoneError, ApiError and ApiUnreachableError."""
+    """Read the settings of a cluster's Istio. Raises NotDoneError, ApiError and ApiUnreachableError."""
     client = cluster.client
     istiods = await _istiods(cluster)
     namespace = istiods[0]["metadata"]["namespace"]

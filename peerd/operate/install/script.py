@@ -22,7 +22,10 @@ NO_CA = (
 
 
 def script(wanted: InstallFile, kubeconfig: str = "", context: str = "") -> str:
-    """Raises InvalidInstallFileError. If *kubeconfig* or *context* is empty, the tools use their default."""
+    """Return a shell script that installs *wanted*.
+
+    Raises InvalidInstallFileError. If *kubeconfig* or *context* is empty, the tools use their default.
+    """
     tools = Tools(kubeconfig, context)
     header = headline(wanted), "Needs kubectl and helm. Run it again to upgrade."
     guards = Shell(_istio_guard(wanted, tools)), Shell(mode_guard(wanted, tools))
@@ -87,7 +90,10 @@ def mode_guard(wanted: InstallFile, tools: Tools) -> str:
 
 
 def _istio_guard(wanted: InstallFile, tools: Tools) -> str:
-    """A script cannot compare roots and names as foreign.py does, so it stops at every foreign Istio."""
+    """Return the shell lines that stop at an Istio which peerd has not installed.
+
+    A script cannot compare roots and names as foreign.py does, so it stops at every foreign Istio.
+    """
     return (
         f"istiods=$({tools.kubectl} get deployments {ISTIODS} --output name)\n"
         'if [ -n "$istiods" ] && [ "${over_istio:-}" != yes ] &&\n'

@@ -162,7 +162,10 @@ def _recognize(plan: Plan, site: Site, other: Site) -> None:
 
 
 def _recognize_card(plan: Plan, site: Site, file: CardPeer) -> None:
-    """A card of an older release has no UID. So it cannot stand for a cluster whose UID we know."""
+    """Compare a card's UID with the one that the cluster knows.
+
+    A card of an older release has no UID. So it cannot stand for a cluster whose UID we know.
+    """
     peer, uid = site.peer(file), file.card.uid
     if uid and uid == peer.uid:
         file.known_to.add(site)

@@ -35,7 +35,10 @@ from peerd.operate.plan.steps import Write
 
 
 async def plan_files(sites: Sequence[Site], files: Sequence[CardPeer], charts: str) -> Plan:
-    """A link appears only when both of its clusters are ready for calls. So one generates twice."""
+    """Plan the files of `join --generate`.
+
+    A link appears only when both of its clusters are ready for calls. So one generates twice.
+    """
     plan = Plan()
     if not await check_and_name(plan, sites, files):
         return plan

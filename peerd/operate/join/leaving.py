@@ -30,7 +30,10 @@ FORGET = "`peerd leave --lost NAME --peers CONTEXTS` removes a lost cluster's ro
 
 
 async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Collection[str] = ()) -> Plan:
-    """The *staying* clusters undo only what they did for the *leaving* ones, and for those named *lost*."""
+    """Plan `peerd leave`.
+
+    The *staying* clusters undo only what they did for the *leaving* ones, and for those named *lost*.
+    """
     plan = Plan()
     plan.notes += (f"{site}: has not joined" for site in staying if not site.name)
     plan.notes += (
@@ -109,7 +112,10 @@ def _check_absent(plan: Plan, site: Site, absent: Collection[str]) -> None:
 
 
 async def _check_lost(plan: Plan, name: str, links: Mapping[Site, Sequence[Link]]) -> None:
-    """A mistyped name must not look like success, and the operator must learn what stays trusted."""
+    """Check the name of a lost cluster.
+
+    A mistyped name must not look like success, and the operator must learn what stays trusted.
+    """
     present = {site.name for site in links}
     known = {
         peer for site in links for peer in (*site.journal.peers, *(link.cluster for link in links[site]))

@@ -65,7 +65,10 @@ async def _running_issuer(site: Site) -> str:
 
 
 async def accepts(site: Site, other: Other, present: Link) -> bool:
-    """A pin that has followed a renewal must stay. A new one would refuse the former CA too early."""
+    """Return whether an existing link's pin suits the other cluster's CA.
+
+    A pin that has followed a renewal must stay. A new one would refuse the former CA too early.
+    """
     issuer = _issuer(other)
     if not present.pin:
         return not issuer
@@ -157,7 +160,10 @@ async def make_link(site: Site, other: Other) -> list[Action]:
     planned = []
 
     async def obstacle() -> str:
-        """A peerd needs a moment to learn a new root, or the address of its gateway."""
+        """Plan the link, or return why that is not yet possible.
+
+        A peerd needs a moment to learn a new root, or the address of its gateway.
+        """
         try:
             planned.append(await read_link(site, other))
         except (NotDoneError, PageError) as error:

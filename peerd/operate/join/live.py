@@ -30,7 +30,10 @@ async def read_live(site: Site) -> Live:
 
 
 async def read_objects(site: Site, given: Values) -> Live:
-    """This needs no helm. Where an object is missing, the values *given* count."""
+    """Read the objects that an installation has now.
+
+    This needs no helm. Where an object is missing, the values *given* count.
+    """
     client, namespace = site.cluster.client, site.istio.namespace
     name = values.value_at(given, (*values.GATEWAY, "name")) or EAST_WEST_CLASS
     gateways = await client.list(GATEWAY, namespace, empty_on={NOT_FOUND})

@@ -54,7 +54,10 @@ async def _asked(site: Site) -> set[str]:
 
 
 async def plan_second_ids(plan: Plan, site: Site, peers: Collection[str]) -> None:
-    """This comes before peerd starts. Otherwise a new istiod could take an empty mirror for the cluster."""
+    """Plan a second cluster id for the mirror of each peer that a remote secret still has.
+
+    This comes before peerd starts. Otherwise a new istiod could take an empty mirror for the cluster.
+    """
     asked = await _asked(site)
     missing = sorted(in_use(site, peers) - asked)
     if not missing or _ALL in asked:

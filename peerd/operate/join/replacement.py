@@ -69,7 +69,10 @@ async def names_of(site: Site) -> list[NameRow]:
 
 
 def _is_served(name: NameRow, peer: str) -> bool:
-    """A peer that is drained or avoided has no endpoint in its mirror, so another cluster must serve."""
+    """Return whether a name works through the mirrors, and knows this peer.
+
+    A peer that is drained or avoided has no endpoint in its mirror, so another cluster must serve.
+    """
     usable = (row for row in name.clusters if row.healthy != 0 and row.reason not in _NOT_IN_ISTIOD)
     shares = {row.cluster: row.share for row in usable}
     return peer in shares and any(shares.values())

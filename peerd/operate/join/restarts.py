@@ -180,7 +180,10 @@ def restart_istiod(site: Site, flags: Flags, changed_at: str) -> list[Action]:
         return _restart(site, DEPLOYMENT, tree, changed_at, flags.get(tree["metadata"]["name"]))
 
     async def from_live(tree: Tree) -> list[Write]:
-        """A patch replaces all containers, so it must start from the latest ones."""
+        """Return the write that restarts a Deployment.
+
+        A patch replaces all containers, so it must start from the latest ones.
+        """
         live = (
             await site.cluster.client.get(DEPLOYMENT, site.istio.namespace, tree["metadata"]["name"]) or tree
         )

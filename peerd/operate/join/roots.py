@@ -145,7 +145,10 @@ def _plan_retirement(plan: Plan, site: Site, ca: Ca, others: Sequence[Other], *,
 
 
 async def _still_served(site: Site, dropped: set[str]) -> str:
-    """An istiod that has not loaded its changed Secret may still sign under a dropped root."""
+    """Return a message if istiod still hands out a dropped root, or else "".
+
+    An istiod that has not loaded its changed Secret may still sign under a dropped root.
+    """
     if dropped.isdisjoint(by_key((await read_istio(site.cluster)).roots)):
         return ""
     return f"the istiod of {site} still hands out that root; restart it"
@@ -157,7 +160,10 @@ def _after_removal(site: Site) -> tuple[Part, ...]:
 
 
 def check_loaded(plan: Plan, site: Site) -> None:
-    """A restart of istiod under a root that the ztunnels lack would break local calls."""
+    """Refuse the plan if istiod has not loaded the CA in its Secret.
+
+    A restart of istiod under a root that the ztunnels lack would break local calls.
+    """
     served = by_key(site.istio.roots)
     if site.ca and served and served.keys().isdisjoint(own_roots(site)):
         plan.refuse(

@@ -32,7 +32,7 @@ class Signer(Record, frozen=True):
 
 
 async def read_signer(cluster: Cluster, options: Options) -> Signer:
-    """Raises NotDoneError if another program makes the cluster's CA."""
+    """Read the CA that signs in a cluster. Raises NotDoneError if another program makes the cluster's CA."""
     try:
         site = await read_site(cluster, options)
         ca = site.ca

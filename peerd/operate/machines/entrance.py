@@ -68,7 +68,7 @@ def _ingress(service: Tree) -> Tree:
 
 
 def _is_private(service: Tree) -> bool:
-    """The address tells. A host name does not, so then the annotations do."""
+    """Return whether a load balancer is private: by its address, or without one by its annotations."""
     if address := _ingress(service).get("ip"):
         return not ip_address(address).is_global
     annotations = service["metadata"].get("annotations") or {}

@@ -52,7 +52,7 @@ class Machine(Record, frozen=True):
 
 
 def read_machine(entry: Tree) -> Machine:
-    """The WorkloadEntry must have the machine label."""
+    """Return the machine of a WorkloadEntry, which must have the machine label."""
     meta, spec = entry["metadata"], entry.get("spec") or {}
     return Machine(
         meta["namespace"],

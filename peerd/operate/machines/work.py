@@ -168,7 +168,7 @@ async def renew(
 
 
 async def table(cluster: Cluster) -> list[list[str]]:
-    """Raises ApiError, ApiUnreachableError and PageError."""
+    """Return a row for each machine. Raises ApiError, ApiUnreachableError and PageError."""
     overview = await read_overview(cluster)
     if overview.mode.has_mirrors:
         connected = await istiod.connected_proxies(cluster, overview.system_namespace)

@@ -209,7 +209,10 @@ class _Holders:
         return places
 
     def _is_free_for(self, member: Member) -> bool:
-        """The id is free if no link holds it, or if the operator names the other CA in the allow list."""
+        """Return whether a member may take its cluster id.
+
+        The id is free if no link holds it, or if the operator names the other CA in the allow list.
+        """
         link = self._links.get(member.cluster)
         if link is None:
             return True

@@ -95,7 +95,10 @@ class Sync(Record, frozen=True):
 
 
 def parse_hello(metadata: Mapping[str, str]) -> Hello:
-    """Raises PeerProtocolError if cluster, instance or versions are missing, or a value is malformed."""
+    """Parse the metadata with which a peer opens a stream.
+
+    Raises PeerProtocolError if cluster, instance or versions are missing, or a value is malformed.
+    """
     for key in (_VERSIONS_KEY, _CLUSTER_KEY, _INSTANCE_KEY):
         if not metadata.get(key):
             raise PeerProtocolError(f"request metadata {key} is missing")
@@ -138,7 +141,10 @@ def encode_sync(sync: Sync) -> bytes:
 
 
 def decode_sync(payload: bytes) -> Sync:
-    """Raises PeerProtocolError if the payload is invalid or its state is unknown."""
+    """Decode the resource `@sync`.
+
+    Raises PeerProtocolError if the payload is invalid or its state is unknown.
+    """
     message = pb.Sync()
     try:
         message.ParseFromString(payload)

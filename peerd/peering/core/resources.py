@@ -283,7 +283,7 @@ def peer_info_payload(info: PeerInfo) -> bytes:
 
 
 def decode_peer_info(payload: bytes) -> PeerInfo:
-    """Raises DecodeError."""
+    """Decode what a peer says about itself. Raises DecodeError."""
     message = pb.PeerInfo()
     _parse(message, payload, "PeerInfo")
     for field in ("cluster", "trust_domain", "lineage"):
@@ -365,7 +365,10 @@ def _decode_trust(message: pb.Trust) -> Trust:
 
 
 def _time(seconds: int) -> float:
-    """The largest numbers would be rounded up to 2**64, which a snapshot cannot encode again."""
+    """Return a peer's time, within a limit.
+
+    The largest numbers would be rounded up to 2**64, which a snapshot cannot encode again.
+    """
     return float(min(seconds, _LATEST))
 
 
@@ -375,7 +378,7 @@ def encode_segment(segment: Segment) -> Resource:
 
 
 def decode_segment(payload: bytes) -> Segment:
-    """Raises DecodeError."""
+    """Decode a peer's segment. Raises DecodeError."""
     message = pb.Segment()
     _parse(message, payload, "Segment")
     for field in ("name", "domain"):
@@ -404,7 +407,7 @@ def encode_member(member: Member) -> Resource:
 
 
 def decode_member(payload: bytes) -> Member:
-    """Raises DecodeError. `member_error` (members.py) checks the content."""
+    """Decode a member of the mesh. Raises DecodeError. `member_error` (members.py) checks the content."""
     message = pb.Member()
     _parse(message, payload, "Member")
     return Member(

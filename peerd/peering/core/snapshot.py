@@ -79,7 +79,7 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
 
 
 def decode_snapshot(raw: bytes) -> Snapshot:
-    """Raises DecodeError."""
+    """Decode a snapshot of imports. Raises DecodeError."""
     if not raw.startswith(_MAGIC):
         raise DecodeError("it has a format that this version of peerd does not know")
     checksum, body = raw[len(_MAGIC) : len(_MAGIC) + 8], raw[len(_MAGIC) + 8 :]

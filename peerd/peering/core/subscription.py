@@ -103,7 +103,10 @@ class PeerSubscription:
         return self._subscribe(offer(self._lineage, self._digest()) if offered else {}, node)
 
     def read(self, response: DeltaResponse) -> Delivery:
-        """Raises PeerProtocolError if a name is missing or repeated, or `@sync` is invalid."""
+        """Read a response.
+
+        Raises PeerProtocolError if a name is missing or repeated, or `@sync` is invalid.
+        """
         puts: list[Put] = []
         sync: Sync | None = None
         names: set[str] = set()
@@ -166,7 +169,10 @@ class PeerSubscription:
         return self._known_digest or digest((self.versions | self._refused).items())
 
     def _unknown(self, answer: bytes) -> Settled:
-        """A server that does not know a type exports nothing of that type (api/peering/v1/README.md, §2)."""
+        """Settle a subscription whose type the server does not know.
+
+        A server that does not know a type exports nothing of that type (api/peering/v1/README.md, §2).
+        """
         swept, self.versions, self.phase = tuple(sorted(self.versions)), {}, Phase.SYNCED
         return Settled((answer,), swept, synced=True)
 

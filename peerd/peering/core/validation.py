@@ -60,7 +60,10 @@ def expected_identity(peer: RemotePeer) -> SpiffeId:
 
 
 def check_certificate(peer: RemotePeer, certificate: PeerCertificate | None) -> None:
-    """Raises PeerRefusedError unless the certificate matches the Gateway's identity and pinned issuer."""
+    """Check a peer's certificate.
+
+    Raises PeerRefusedError unless the certificate matches the Gateway's identity and pinned issuer.
+    """
     expected = expected_identity(peer)
     if certificate is None:
         raise PeerRefusedError(f"expected {expected}: the peer showed no certificate")
@@ -208,7 +211,7 @@ def _check_member(name: str, payload: bytes) -> CheckedResource:
 
 @lru_cache(maxsize=2 * MEMBERS.value)
 def _read_member(name: str, payload: bytes) -> CheckedResource:
-    """Cached, because all peers send the same data about a cluster."""
+    """Decode and check a member. This is cached, because all peers send the same data about a cluster."""
     member = decode_member(payload)
     return CheckedResource(member, member_error(name, member))
 
@@ -335,7 +338,10 @@ def _address_error(workload: Workload) -> str:
 
 
 def _is_pod_address(packed: bytes) -> bool:
-    """An IPv4 address in the form of IPv6 would not be recognised as one of ours."""
+    """Return whether a peer's Pod may have this address.
+
+    An IPv4 address in the form of IPv6 would not be recognised as one of ours.
+    """
     if len(packed) not in {4, 16} or packed.startswith(bytes(10) + b"\xff\xff"):
         return False
     address = ip_address(packed)

@@ -142,7 +142,10 @@ def _encode_service(record: Service, name: str) -> Resource:
 
 
 def _workload_bytes(record: Workload) -> bytes:
-    """The Pods of a Deployment differ only in name, addresses, node and uid, so other fields are cached."""
+    """Encode a workload.
+
+    The Pods of a Deployment differ only in name, addresses, node and uid, so other fields are cached.
+    """
     return b"".join(
         (
             _text(_WORKLOAD_NAME, record.name),

@@ -26,7 +26,10 @@ _HEADER = any_header(AUTHORIZATION)
 
 
 def encode_policy(record: Authorization) -> Resource:
-    """The resource is named `<namespace>/<name>`. Raises EncodeError if a value does not fit its field."""
+    """Encode a policy.
+
+    The resource is named `<namespace>/<name>`. Raises EncodeError if a value does not fit its field.
+    """
     name = record.resource_name
     try:
         payload = policy_payload(record)

@@ -80,7 +80,7 @@ class DeltaClient:
         return delta_request(type_url, unsubscribe=gone)
 
     def receive(self, message: bytes) -> DeltaResponse:
-        """Raises MalformedMessageError if the bytes are not a response."""
+        """Parse a response. Raises MalformedMessageError if the bytes are not a response."""
         return parse_delta_response(message)
 
     def accept(self, response: DeltaResponse) -> bytes:

@@ -111,7 +111,10 @@ class DeltaResponse(Record, frozen=True):
 
 
 def parse_delta_request(message: bytes) -> DeltaRequest:
-    """Raises MalformedMessageError, or LimitExceededError for too many names or too much node metadata."""
+    """Parse a request.
+
+    Raises MalformedMessageError, or LimitExceededError for too many names or too much node metadata.
+    """
     try:
         request = discovery.DeltaDiscoveryRequest.FromString(message)
     except DecodeError as error:
@@ -186,7 +189,7 @@ def delta_request(
 
 
 def parse_delta_response(message: bytes) -> DeltaResponse:
-    """Raises MalformedMessageError if the bytes are not a DeltaDiscoveryResponse."""
+    """Parse a response. Raises MalformedMessageError if the bytes are not a DeltaDiscoveryResponse."""
     return run_to_end(delta_response_steps(message))
 
 

@@ -132,7 +132,7 @@ def _between(header: bytes, version: int, payload: int, name: int) -> tuple[byte
 
 
 def decode_frame(data: bytes) -> DecodedFrame:
-    """Raises DecodeError unless *data* is exactly one frame."""
+    """Decode one resource. Raises DecodeError unless *data* is exactly one frame."""
     try:
         resources = discovery.DeltaDiscoveryResponse.FromString(data).resources
     except Exception as error:

@@ -70,7 +70,7 @@ class ResourceStore:
         self._on_open.append(callback)
 
     def collection(self, type_url: str) -> Collection:
-        """Raises UnknownTypeError if the store does not have this type."""
+        """Return the resources of a type. Raises UnknownTypeError if the store does not have this type."""
         try:
             return self._collections[type_url]
         except KeyError:

@@ -115,7 +115,7 @@ class Subscription:
         return changed
 
     def move(self, event: Event) -> None:
-        """Raises UnexpectedRequestError if `TRANSITIONS` does not allow *event* now."""
+        """Go to the next state. Raises UnexpectedRequestError if `TRANSITIONS` does not allow *event* now."""
         try:
             self.state = TRANSITIONS[self.state, event]
         except KeyError:
