@@ -114,8 +114,15 @@ def pod_that_is_not_ready(mesh, site, _random):
 
 @unrelated
 def upgrade_of_a_peer(mesh, _site, _random):
+    """It is meant to let requests spread where a peer's waypoint has a harmless rule that ours lacks."""
+
+    def rules(site):
+        return {to["kind"] for to in mesh.shop.trees(site) if to["metadata"]["name"] == "app"}
+
+    paired = mesh.older.intersection(mesh.guarded) if EAST in mesh.guarded else ()
+    differs = any((rules(site) - rules(EAST)) & {"HTTPRoute", "DestinationRule"} for site in paired)
     was_older, mesh.older = bool(mesh.older), set()
-    return was_older and not mesh.with_foreign_route
+    return was_older and not mesh.with_foreign_route and not differs
 
 
 @unrelated
