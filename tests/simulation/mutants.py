@@ -18,7 +18,8 @@ ROOT = Path(__file__).parents[2]
 PROTOCOLS = "protocols"  # the simulation judges these mutants, and unit tests those of the other areas
 AREAS = {
     "waypoints": ("derive/attachments/*.py", "derive/*/*waypoint*.py"),
-    "routing": ("derive/routing/*.py", "derive/subsets/*.py", "derive/local_weights/*.py"),
+    "routing": ("derive/routing/*.py",),
+    "shares": ("derive/subsets/*.py", "derive/local_weights/*.py"),
     "mirrors": ("derive/mirrors/*.py",),
     PROTOCOLS: (
         "xds/core/*.py", "peering/*.py", "peering/core/steady.py", "xds/withholding.py", "xds/window.py",
