@@ -89,7 +89,9 @@ class Cluster:
             yield
         finally:
             text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-            self.kubectl("delete", "--filename=-", "--wait=false", text=text, namespace="")
+            self.kubectl(
+                "delete", "--filename=-", "--wait=false", "--ignore-not-found", text=text, namespace=""
+            )
 
     # -- what is installed -------------------------------------------------------------------------------
 

@@ -10,9 +10,10 @@ from tests.real import sample
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm
 from tests.real.joined.later import expect_new_service
-from tests.real.joined.streams import DENIED, Stream, contexts, streaming
-from tests.real.joined.team import REMOTE, ROOT, generated, istiod
-from tests.real.joined.waypoints import guarded, waypoints
+from tests.real.joined.streams import DENIED, Stream, contexts, listed, streaming
+from tests.real.joined.subsets import VERSIONED, expect_v1_of, routed_to_v1
+from tests.real.joined.team import REMOTE, ROOT, SERVERS, generated, istiod
+from tests.real.joined.waypoints import applied_in, guarded, waypoints
 from tests.real.operators import NEW_IMAGE, ROLES
 from tests.real.with_istiod import shop
 from tests.support.rigs.documented import commands
@@ -38,7 +39,7 @@ def _roll_back(cluster):
 
 @pytest.mark.skipif(not LAST_IMAGE, reason=f"needs LAST_IMAGE, the image of commit {LAST}")
 def test_from_the_last_release_and_back(apart, tmp_path):
-    """West goes back first, so the two releases also meet as peers."""
+    """West goes back first, so the two releases also meet as peers. Only the new one shares subsets."""
     east, west, north = apart.clusters
     _join_with(apart, LAST, LAST_IMAGE, tmp_path)
     allowed = Stream(east, [shop.ordinary("kept")], {f"{west} passed"}, rate=2)
@@ -46,25 +47,39 @@ def test_from_the_last_release_and_back(apart, tmp_path):
         "a global name that nobody asked for": Stream(east, [sample.host(REMOTE)], contexts(west), rate=2),
         "a waypoint": allowed,
         "its DENY": allowed._replace(path="/admin", answers={DENIED}),
+        "weights": Stream(east, [shop.ordinary("weighted")], contexts(east, west), rate=2),
     }
+    weighted = shop.service("weighted", shop.EVERYWHERE, SERVERS)
+    weighted["metadata"]["annotations"] = {"peering.peerd.io/weights": "east=60,west=40"}
     with (
-        waypoints([west]),
+        waypoints([east, west]),
+        routed_to_v1(east, west),
+        applied_in([east, west], weighted),
         west.applied(*guarded("kept")),
         east.applied(shop.service("kept", shop.EVERYWHERE)),
         streaming(plans) as streams,
+        streaming({"a subset": Stream(east, [shop.ordinary(VERSIONED)], {f"{east} v1"}, rate=3)}) as subset,
     ):
+        began = time.monotonic()
         with streams.step("the upgrade"):
             apart.run(f"{JOIN} --image {NEW_IMAGE} --no-link-joined <<< y")
             at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), apart.clusters)
             expect_new_service(apart)
+            expect_v1_of(east, east, west)
+            assert _has_entries(east, "autogenlocal")
         for clusters in ([west], [east, north]):
             with streams.step(f"the way back in {clusters}"):
                 at_once(_roll_back, clusters)
                 expect_new_service(apart)
+                expect_v1_of(east, east)
+        until(lambda: not _has_entries(east, "autogenlocal"), "the last release removes the entries")
+        assert "-subset-" not in east.kubectl("get", "services", "--output=name", namespace=SYSTEM)
+    print(listed(calls := subset.calls(began)))
+    assert {call.answer for call in calls["a subset"]} == {f"{east} v1", f"{west} v1"}
 
 
-def _has_entries(cluster):
-    return any("/autogensvc." in name for name in generated(cluster, "workloadentries"))
+def _has_entries(cluster, prefix="autogensvc"):
+    return any(f"/{prefix}." in name for name in generated(cluster, "workloadentries"))
 
 
 @pytest.mark.skipif(not ENTRIES_IMAGE, reason=f"needs ENTRIES_IMAGE, the image of commit {ENTRIES}")
