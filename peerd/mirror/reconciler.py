@@ -132,7 +132,7 @@ class SecretReconciler:
                 desired,
                 self.entries_of(name),
                 is_taken=self._readers.is_taken,
-                is_ignored=self._is_ignored(desired),
+                is_ignored=self._is_held_elsewhere(desired),
                 may_add_id=now - self._removed_at >= TAKEN_SECONDS,
             )
         if self.removal_needs_restart and credentials is not None:
@@ -177,6 +177,17 @@ class SecretReconciler:
     def is_replaced(self) -> bool:
         """Return whether the rotation of credentials is complete: no entry has an outdated token or key."""
         return self._all_credentials() <= {self._current_credentials()}
+
+    def _is_held_elsewhere(self, entry: SecretEntry) -> bool:
+        """Return whether another Secret seems to have the id of *entry*.
+
+        Only a former Secret of peerd can have that of an own mirror, and it has the peers' ids too. Otherwise
+        istiod may read the mirror from a replica of an older release, which does not count those readers.
+        """
+        if entry.name not in OWN_MIRRORS:
+            return self._is_ignored(entry)
+        of_peers = (to for to in (self._entries or {}).values() if to and to.name not in {*OWN_MIRRORS, WAKE})
+        return self._is_ignored(entry) and any(map(self._is_ignored, of_peers))
 
     def _is_ignored(self, entry: SecretEntry) -> bool:
         """Return whether the deadline has passed by which all istiods should have begun to read *entry*."""

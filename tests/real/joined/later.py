@@ -25,12 +25,12 @@ def ten_and_ten(team):
     }
 
 
-def expect_new_service(team):
+def expect_new_service(team, host=shop.ordinary):
     """Calls also go on over a broken link. A Service that west exports now needs a working one."""
     name = f"new-{time.time():.0f}"
     service = shop.service(name, shop.EVERYWHERE, {REMOTE: "yes"})
     with team.east.applied(service), team.west.applied(service):
-        shop.expect(team.east, [(shop.ordinary(name), "/", {})], [200], "one")
+        shop.expect(team.east, [(host(name), "/", {})], [200], "one")
 
 
 def download(cluster, secret, folder):

@@ -65,6 +65,7 @@ def test_from_the_last_release_and_back(apart, tmp_path):
             apart.run(f"{JOIN} --image {NEW_IMAGE} --no-link-joined <<< y")
             at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), apart.clusters)
             expect_new_service(apart)
+            expect_new_service(apart, sample.host)  # istiod must still tell ztunnels of new ServiceEntries
             expect_v1_of(east, east, west)
             assert _has_entries(east, "autogenlocal")
         for clusters in ([west], [east, north]):

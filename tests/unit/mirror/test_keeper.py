@@ -115,6 +115,20 @@ def test_a_mirror_stands_beside_a_real_remote_secret_until_that_is_deleted():
     assert not cluster.keeper.is_any_ignored()
 
 
+def test_our_own_mirror_keeps_its_one_id_while_istiod_reads_it_from_an_older_replica():
+    """That replica reports no reader. Removing a second id later would make istiod 1.31.0 miss changes."""
+    cluster = Cluster("peerd-weights")
+    cluster.run(10)
+    cluster.peers["peerd-weights"] = PeerSyncState()
+    assert cluster.run(300) == ["peerd-weights", "west"]
+
+
+def test_our_own_mirror_stands_beside_that_of_a_former_secret():
+    cluster = Cluster("west", "peerd-weights")
+    cluster.peers["peerd-weights"] = PeerSyncState()
+    assert cluster.run(25) == ["peerd-weights", "peerd-weights-peerd", "west", "west-peerd"]
+
+
 def test_nothing_moves_while_istiod_waits_after_an_outage():
     cluster = Cluster()
     cluster.run(10)
