@@ -10,9 +10,10 @@ from tests.real import faults, load, sample
 from tests.real.clusters import NAMESPACE, at_once, until
 from tests.real.joined.game_day.judge import documented_costs
 from tests.real.joined.release_tools import argo_rollouts, rollout
+from tests.real.joined.streams import Stream, listed, streaming
+from tests.real.joined.subsets import VERSIONED, expect_v1_of, istio, routed_to_v1, rule, version_pod
 from tests.real.joined.waypoints import applied_in, waypoints
 from tests.real.load import Way, summary
-from tests.real.pods import named
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, WITH_GLOBAL_NAME, ordinary
 
@@ -22,15 +23,6 @@ WAYPOINT, INGRESS = "waypoint", "ingress"
 TARGETS = {WAYPOINT: ordinary(GUARDED), INGRESS: DOOR}
 RATE, REQUESTS = 50, 2000
 PUSH = 10  # seconds in which Envoys learn of an edited DestinationRule, on full cores
-
-
-def istio(kind, name, **spec):
-    return named("networking.istio.io/v1", kind, name) | {"spec": spec}
-
-
-def rule(host, **subsets):
-    listed = [{"name": name, "labels": labels} for name, labels in subsets.items()]
-    return istio("DestinationRule", host, host=host, subsets=listed)
 
 
 def rules_to(host, prefix="", **weights):
@@ -162,6 +154,45 @@ class TestBookinfo:
             end="",
         )
         assert by_subset <= 1.2 * by_service
+
+
+@pytest.mark.parametrize("protocol", load.PORTS)
+def test_requests_spread_over_the_pods_of_a_version(both, protocol):
+    """They need 60 % of what west's four Pods of v1 can answer."""
+    (east, west), host = both, ordinary(load.LIMITED)
+    pods = load.deployment(west, 4)
+    pods["spec"]["template"]["metadata"] = {"labels": {"app": load.LIMITED, "version": "v1"}}
+    route = [{"destination": {"host": host, "subset": "v1"}}]
+    objects = (
+        load.service(load.LIMITED, EVERYWHERE | BEHIND_WAYPOINT),
+        rule(host, v1={"version": "v1"}),
+        istio("VirtualService", load.LIMITED, hosts=[host], http=[{"route": route}]),
+    )
+    with applied_in(both, *objects), west.applied(pods), load.loading(east) as caller:
+        west.settle(pods)
+        time.sleep(PUSH)
+        caller.begin([load.way(protocol, host)], 0.6 * 4 * load.POD_RATE)
+        print(f"\n{summary(calls := caller.watch(24))}", end="")
+    assert (calls.failed(), len(load.by_pod(calls))) == ([], 4)
+    assert max(load.by_pod(calls).values()) <= 2 * len(calls) / 4
+
+
+@pytest.mark.parametrize("role", ["east", "west"])
+def test_no_request_reaches_another_version_while_a_peerd_is_away(team, both, role):
+    """Meanwhile v3 replaces west's v1, so requests to west may fail."""
+    east, west = both
+    plan = Stream(east, [ordinary(VERSIONED)], {f"{cluster} v1" for cluster in both}, rate=10)
+    with routed_to_v1(*both), streaming({"v1": plan}) as streams:
+        began = time.monotonic()
+        with faults.peerd_stopped(getattr(team, role)), west.applied(version_pod(west, "v3")):
+            shop.ready(west, "v3")
+            time.sleep(5)
+            assert not streams.wrong(began)
+            west.kubectl("delete", "pod", "v1")
+            time.sleep(PUSH)
+        expect_v1_of(east, east)
+    print(listed(calls := streams.calls(began)))
+    assert {call.answer for call in calls["v1"]} - {""} == plan.answers
 
 
 def release(cluster, number):
