@@ -106,7 +106,7 @@ class Demands:
         """Return the demand without the entries that would not work, or would do more than add weight."""
         if not demand.selectors:
             return demand
-        if not has_only_pods or not all(_is_plain_ambient(demand, pod) for pod in demand.pods):
+        if not has_only_pods or not all(map(_is_plain_ambient, demand.pods)):
             return demand.refused("not all its endpoints here are its namespace's Pods in ambient mode")
         found = ((to, next(self._obstacles(ctx, name, demand, to), "")) for to in demand.selectors)
         obstacles = dict(found)
@@ -185,10 +185,9 @@ def _least(name: NameFacts, peer: Import, imports: Sequence[Import]) -> int:
     return len({who for to in imports for who in to.service.identities}.union(name.hop.identities))
 
 
-def _is_plain_ambient(demand: Demand, pod: LocalPod) -> bool:
+def _is_plain_ambient(pod: LocalPod) -> bool:
     """Return whether an entry with this Pod's address would stand for it alone, and be called like it."""
-    is_beside_service = pod.workload.namespace == demand.service.object.namespace
-    return pod.facts.captured and is_beside_service and not (pod.facts.host_network or pod.workload.sidecar)
+    return pod.facts.captured and not (pod.facts.host_network or pod.workload.sidecar)
 
 
 def _can_share_ports(demand: Demand) -> bool:

@@ -22,6 +22,7 @@ from tests.support.oracles.istiod_model.envoys import Envoys
 from tests.support.reported import Reported
 from tests.support.rigs.addon import (
     BY_RULE,
+    GUARDED,
     HTTP,
     ORDINARY,
     TWIN,
@@ -35,7 +36,18 @@ from tests.support.rigs.addon import (
 )
 from tests.support.rigs.clusters import node, pod, put, put_all, remote_gateway, service, sidecar, system
 from tests.support.rigs.documented import ROOT
-from tests.support.rigs.routing import ADDRESSES, FAILING, HOST, SERVICE, change, notes, pods, reviews, scale
+from tests.support.rigs.routing import (
+    ADDRESSES,
+    FAILING,
+    HOST,
+    SERVICE,
+    behind_waypoint,
+    change,
+    notes,
+    pods,
+    reviews,
+    scale,
+)
 
 FIVE = notes(weights="east=95,west=5")
 DISTRIBUTION = "networking.istio.io/traffic-distribution"
@@ -237,6 +249,33 @@ def test_a_pod_with_a_sidecar_keeps_the_shares_rounded():
     mesh = weighted(sidecar("old", "reviews", "10.9.0.1"))
     assert (entries(mesh), mesh.percent()) == ({}, {"east": 100})
     assert "WeightsAreRounded" in mesh.east.codes(SERVICE)
+
+
+def test_a_global_name_gets_its_small_share_although_the_service_prefers_close_pods():
+    mesh = weighted(labels=GLOBAL, annotations=FIVE | {DISTRIBUTION: "PreferClose"})
+    assert mesh.percent(HOST)["west"] == 5
+
+
+def test_a_subset_that_repeats_the_selector_keeps_exact_shares_behind_a_waypoint():
+    """The subsets of Argo Rollouts do that."""
+    subset = rule(subsets=[{"name": "stable", "labels": {"app": "reviews"}}])
+    mesh = weighted(*behind_waypoint("east"), ours(GUARDED, annotations=FIVE), subset)
+    assert (len(entries(mesh)), "WeightsAreRounded" in mesh.east.codes(SERVICE)) == (3, False)
+
+
+def test_a_pod_of_another_namespace_gets_no_entry_there():
+    target = {"kind": "Pod", "namespace": "other", "name": "far"}
+    part = kube_objects.kube_object(
+        "EndpointSlice",
+        "reviews-far",
+        "shop",
+        addressType="IPv4",
+        ports=[{"name": "http", "port": 8080}],
+        endpoints=[{"addresses": ["10.9.0.1"], "targetRef": target}],
+    )
+    part["metadata"]["labels"] = {"kubernetes.io/service-name": "reviews"}
+    mesh = weighted(pod("far", "far", "10.9.0.1", namespace="other"), *put_all(part))
+    assert (entries(mesh), "WeightsAreRounded" in mesh.east.codes(SERVICE)) == ({}, True)
 
 
 def test_over_the_limit_the_namespace_that_needs_most_is_rounded(monkeypatch):

@@ -412,3 +412,48 @@ def test_the_versions_of_one_peer_do_not_take_its_mirror_over_the_limit(flat, mo
     assert mesh.reached(version="v1") == {"east v1": 50, "north v1": 50}
     assert "west v12" in mesh.reached()
     assert "mirror_pods" in said(mesh.east)["SubsetLacksPeer"]
+
+
+def test_a_subset_that_names_the_peers_network_is_not_reported_as_served():
+    """Envoys see a version in a network of peerd's own, so that subset cannot match it."""
+    mesh = Versions("v1", "v2")
+    mesh.east.apply(put_all(rule(VERSIONS | {"v2": {"version": "v2", "topology.istio.io/network": "west"}})))
+    assert "names a network" in said(mesh.east)["SubsetHasNoEndpoint"]
+
+
+def test_a_gateway_that_listens_on_a_port_for_subsets_carries_none():
+    mesh, (gateway, *_) = Versions("v1", "v1 v2"), running_gateway()
+    gateway["spec"]["listeners"][0]["port"] = 15100
+    mesh.east.apply(put_all(gateway))
+    assert (mesh.reached(version="v2"), "15100" in mesh.east.problems(SERVICE)[-1].fix) == ({}, True)
+
+
+def test_another_teams_failing_route_does_not_hide_that_of_the_owner():
+    mesh = Versions("v1", "v1")
+    mesh.east.apply(put_all(*(route(namespace=team, v2=100) for team in ("a-team", "z-team"))))
+    assert conditions(mesh.east)["Routed"].status == "False"
+
+
+def test_a_global_name_that_our_pods_serve_gives_a_subset_no_endpoint_behind_a_gateway():
+    assert len(Versions("v1", "v1 v1", host=HOST).endpoints(version="v1")) == 1
+
+
+def test_an_ingress_route_that_also_leads_to_another_service_cannot_enter_the_peers_waypoint():
+    door = route(namespace="other", v1=100)
+    door["spec"]["http"].append({"route": [{"destination": {"host": "ratings"}}]})
+    _, _, (way,) = behind_waypoints(door)
+    assert way.only_for == ()
+
+
+def test_the_versions_of_a_global_name_have_no_region_that_could_overrule_the_order_of_failover():
+    mesh = Versions("", "v1", "v1", host=HOST, annotations=notes(failover="north,west"))
+    mesh.link("west", ADDRESSES["west"], labels={"topology.kubernetes.io/region": "eu"})
+    entries = (to.entry for key, to in mesh.east.generated.items() if key.endswith(".subsets"))
+    assert {endpoint.locality for entry in entries for endpoint in entry.endpoints} == {""}
+
+
+def test_a_peer_whose_accounts_overflow_its_mirror_is_no_last_resort(monkeypatch):
+    monkeypatch.setattr(sizes, "MIRROR_PODS", MIRROR_PODS._replace(value=20))
+    mesh = Versions("v1", "v2")
+    change(mesh, "west", *put_all(*(pod("west", "v2", n, account=f"a{n}") for n in range(30))))
+    assert (mesh.reached(version="v2"), conditions(mesh.east)["Routed"].status) == ({}, "False")
