@@ -687,6 +687,11 @@ GATEWAY_RESETS = Limit("gateway_resets", 500, "streams",
     "Counts the finished streams of one connection. So many early resets indicate an attack"
     " (CVE-2023-44487).",
     "`envoy_http_downstream_rq_too_many_premature_resets`")
+GATEWAY_RESET_RATE = Limit("gateway_reset_rate", 5_000, "streams a second",
+    "The connection is closed.",
+    "Counts the resets in one connection. ztunnel resets each tunnel whose client closes first, so this is"
+    " above what one of Envoy's workers can open.",
+    "`envoy_http_downstream_cx_protocol_error`")
 GATEWAY_HEADERS = Limit("gateway_headers", 32, "headers",
     "The tunnel is refused.",
     "A CONNECT of ztunnel has eight headers. Further headers only cost processor time.",

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.protobuf.struct_pb2 import Struct
-from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
+from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value, UInt64Value
 
 from peerd import limits
 from peerd.api.envoy import gateway_pb2 as pb
@@ -167,6 +167,8 @@ def hbone_manager(log: Mapping[str, str]) -> pb.HttpConnectionManager:
             max_outbound_control_frames=number(limits.GATEWAY_CONTROL_FRAMES),
             max_consecutive_inbound_frames_with_empty_payload=number(limits.GATEWAY_EMPTY_FRAMES),
             max_inbound_priority_frames_per_stream=number(limits.GATEWAY_PRIORITY_FRAMES),
+            stream_reset_burst=UInt64Value(value=limits.GATEWAY_RESET_RATE.value),
+            stream_reset_rate=UInt64Value(value=limits.GATEWAY_RESET_RATE.value),
             # Keepalive pings detect callers that vanished behind a firewall. Envoy then ends their tunnels.
             connection_keepalive=pb.KeepaliveSettings(
                 interval=Duration(seconds=30), timeout=Duration(seconds=20)

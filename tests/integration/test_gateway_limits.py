@@ -65,6 +65,28 @@ async def test_ordinary_requests_reach_no_limit(tmp_path):
             assert await gateway.counter(metric) == 0
 
 
+async def short_tunnels(http, count):
+    """ztunnel resets a tunnel if its client closes first."""
+    for _ in range(count // 50):
+        for tunnel in await asyncio.gather(*(http.connect(NAME, {}) for _ in range(50))):
+            tunnel.abort()
+
+
+async def test_a_caller_with_many_short_connections_is_not_cut_off(tmp_path):
+    """By default, Envoy allows 1,000 resets, and then 33 a second."""
+    async with running(tmp_path) as gateway, connected(gateway) as http:
+        await short_tunnels(http, 2500)
+        assert await gateway.counter("envoy_http_downstream_cx_protocol_error") == 0
+
+
+async def test_too_many_resets_of_open_tunnels_end_the_connection(tmp_path, monkeypatch):
+    lower(monkeypatch, limits, "GATEWAY_RESET_RATE", 1)
+    async with running(tmp_path) as gateway, connected(gateway) as http:
+        with pytest.raises((HboneError, OSError)):
+            await short_tunnels(http, 500)
+        await gateway.until_counted("envoy_http_downstream_cx_protocol_error")
+
+
 async def test_rapid_reset_ends_the_connection(tmp_path):
     async with running(tmp_path) as gateway, connected(gateway) as http:
         headers = http._state.encoder.encode([(":method", "CONNECT"), (":authority", NAME)])

@@ -153,7 +153,7 @@ class KeepaliveSettings(_message.Message):
     def __init__(self, interval: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class Http2ProtocolOptions(_message.Message):
-    __slots__ = ("max_concurrent_streams", "initial_stream_window_size", "initial_connection_window_size", "allow_connect", "max_outbound_control_frames", "max_consecutive_inbound_frames_with_empty_payload", "max_inbound_priority_frames_per_stream", "max_inbound_window_update_frames_per_data_frame_sent", "connection_keepalive")
+    __slots__ = ("max_concurrent_streams", "initial_stream_window_size", "initial_connection_window_size", "allow_connect", "max_outbound_control_frames", "max_consecutive_inbound_frames_with_empty_payload", "max_inbound_priority_frames_per_stream", "max_inbound_window_update_frames_per_data_frame_sent", "connection_keepalive", "stream_reset_burst", "stream_reset_rate")
     MAX_CONCURRENT_STREAMS_FIELD_NUMBER: _ClassVar[int]
     INITIAL_STREAM_WINDOW_SIZE_FIELD_NUMBER: _ClassVar[int]
     INITIAL_CONNECTION_WINDOW_SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -163,6 +163,8 @@ class Http2ProtocolOptions(_message.Message):
     MAX_INBOUND_PRIORITY_FRAMES_PER_STREAM_FIELD_NUMBER: _ClassVar[int]
     MAX_INBOUND_WINDOW_UPDATE_FRAMES_PER_DATA_FRAME_SENT_FIELD_NUMBER: _ClassVar[int]
     CONNECTION_KEEPALIVE_FIELD_NUMBER: _ClassVar[int]
+    STREAM_RESET_BURST_FIELD_NUMBER: _ClassVar[int]
+    STREAM_RESET_RATE_FIELD_NUMBER: _ClassVar[int]
     max_concurrent_streams: _wrappers_pb2.UInt32Value
     initial_stream_window_size: _wrappers_pb2.UInt32Value
     initial_connection_window_size: _wrappers_pb2.UInt32Value
@@ -172,7 +174,9 @@ class Http2ProtocolOptions(_message.Message):
     max_inbound_priority_frames_per_stream: _wrappers_pb2.UInt32Value
     max_inbound_window_update_frames_per_data_frame_sent: _wrappers_pb2.UInt32Value
     connection_keepalive: KeepaliveSettings
-    def __init__(self, max_concurrent_streams: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., initial_stream_window_size: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., initial_connection_window_size: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., allow_connect: _Optional[bool] = ..., max_outbound_control_frames: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_consecutive_inbound_frames_with_empty_payload: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_inbound_priority_frames_per_stream: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_inbound_window_update_frames_per_data_frame_sent: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., connection_keepalive: _Optional[_Union[KeepaliveSettings, _Mapping]] = ...) -> None: ...
+    stream_reset_burst: _wrappers_pb2.UInt64Value
+    stream_reset_rate: _wrappers_pb2.UInt64Value
+    def __init__(self, max_concurrent_streams: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., initial_stream_window_size: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., initial_connection_window_size: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., allow_connect: _Optional[bool] = ..., max_outbound_control_frames: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_consecutive_inbound_frames_with_empty_payload: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_inbound_priority_frames_per_stream: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_inbound_window_update_frames_per_data_frame_sent: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., connection_keepalive: _Optional[_Union[KeepaliveSettings, _Mapping]] = ..., stream_reset_burst: _Optional[_Union[_wrappers_pb2.UInt64Value, _Mapping]] = ..., stream_reset_rate: _Optional[_Union[_wrappers_pb2.UInt64Value, _Mapping]] = ...) -> None: ...
 
 class HttpProtocolOptions(_message.Message):
     __slots__ = ("idle_timeout", "max_headers_count", "max_connection_duration")

@@ -62,7 +62,11 @@ MESSAGES = {
     CLUSTER: cluster_pb2.Cluster,
     ENDPOINT: endpoint_pb2.ClusterLoadAssignment,
 }
-NEWER_THAN_THE_MESSAGES = {"envoy.config.listener.v3.Listener: 37"}  # tcp_keepalive; a real Envoy tests it
+NEWER_THAN_THE_MESSAGES = {  # a real Envoy tests them
+    "envoy.config.listener.v3.Listener: 37",  # tcp_keepalive
+    "envoy.config.core.v3.Http2ProtocolOptions: 21",  # stream_reset_burst
+    "envoy.config.core.v3.Http2ProtocolOptions: 22",  # stream_reset_rate
+}
 
 
 def listeners(block):
