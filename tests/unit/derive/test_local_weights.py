@@ -14,7 +14,7 @@ from peerd.model.generated import LOCAL_WEIGHT_PREFIX
 from peerd.model.mirror import WEIGHTED
 from peerd.publish.service_conditions import ROUTED, service_conditions
 from tests.support.builders import kube_objects
-from tests.support.builders.attached import attached
+from tests.support.builders.attached import attached, labelled
 from tests.support.builders.drafts import running_gateway
 from tests.support.builders.kube_objects import GLOBAL
 from tests.support.oracles.beside import manifests, objects
@@ -245,8 +245,14 @@ def test_without_a_port_name_only_envoys_get_rounded_shares(flat):
     )
 
 
-def test_a_pod_with_a_sidecar_keeps_the_shares_rounded():
-    mesh = weighted(sidecar("old", "reviews", "10.9.0.1"))
+ALSO_AMBIENT = labelled(
+    kube_objects.pod("old", "reviews", "10.9.0.1"), {"security.istio.io/tlsMode": "istio"}
+)
+
+
+@pytest.mark.parametrize("old", [sidecar("old", "reviews", "10.9.0.1"), put("Pod", ALSO_AMBIENT)])
+def test_a_pod_with_a_sidecar_keeps_the_shares_rounded(old):
+    mesh = weighted(old)
     assert (entries(mesh), mesh.percent()) == ({}, {"east": 100})
     assert "WeightsAreRounded" in mesh.east.codes(SERVICE)
 

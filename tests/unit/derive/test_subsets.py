@@ -428,14 +428,16 @@ def test_a_gateway_that_listens_on_a_port_for_subsets_carries_none():
     assert (mesh.reached(version="v2"), "15100" in mesh.east.problems(SERVICE)[-1].fix) == ({}, True)
 
 
-def test_another_teams_failing_route_does_not_hide_that_of_the_owner():
-    mesh = Versions("v1", "v1")
-    mesh.east.apply(put_all(*(route(namespace=team, v2=100) for team in ("a-team", "z-team"))))
+@by_both_names
+def test_another_teams_failing_route_does_not_hide_that_of_the_owner(host):
+    mesh = Versions("v1", "v1", host=host)
+    mesh.east.apply(put_all(*(route(host, team, v2=100) for team in ("a-team", "z-team"))))
     assert conditions(mesh.east)["Routed"].status == "False"
 
 
 def test_a_global_name_that_our_pods_serve_gives_a_subset_no_endpoint_behind_a_gateway():
-    assert len(Versions("v1", "v1 v1", host=HOST).endpoints(version="v1")) == 1
+    mesh = Versions("v1", "v1 v1", host=HOST)
+    assert [key for key in mesh.east.generated if key.endswith(".subsets")] == []
 
 
 def test_an_ingress_route_that_also_leads_to_another_service_cannot_enter_the_peers_waypoint():
@@ -453,7 +455,7 @@ def test_the_versions_of_a_global_name_have_no_region_that_could_overrule_the_or
 
 
 def test_a_peer_whose_accounts_overflow_its_mirror_is_no_last_resort(monkeypatch):
-    monkeypatch.setattr(sizes, "MIRROR_PODS", MIRROR_PODS._replace(value=20))
+    monkeypatch.setattr(sizes, "MIRROR_PODS", MIRROR_PODS._replace(value=28))
     mesh = Versions("v1", "v2")
     change(mesh, "west", *put_all(*(pod("west", "v2", n, account=f"a{n}") for n in range(30))))
     assert (mesh.reached(version="v2"), conditions(mesh.east)["Routed"].status) == ({}, "False")
