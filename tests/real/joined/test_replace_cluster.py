@@ -22,8 +22,8 @@ OVERLAP_SECONDS, WATCH_SECONDS = 10, 20
 
 @pytest.fixture
 def without_north(team):
+    """West has no peerd afterwards, so the next scenario joins all clusters again."""
     with ExitStack() as stack:
-        stack.callback(team.join)
         team.run("peerd leave --contexts north --peers east,west --yes --no-restart")
         for cluster in team.clusters:
             of_far = {REMOTE: "yes"} if cluster is team.east else SERVERS
