@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.real.clusters import until
 from tests.real.empty import helm
 from tests.real.joined.team import ROOT
 from tests.real.pods import named
@@ -33,6 +34,7 @@ def central_argo_cd(management, destinations, folder):
     environment = os.environ | {
         "KUBECONFIG": str(kubeconfig),
         "TMPDIR": str(folder),
+        "PATH": f"{os.environ['PATH']}:{_CHECKOUT}/hack",  # for its scripts around git
         "ARGOCD_FAKE_IN_CLUSTER": "true",
         "ARGOCD_GPG_ENABLED": "false",
         "ARGOCD_ASK_PASS_SOCK": str(folder / "socket"),
@@ -67,7 +69,10 @@ def _kubeconfig(cluster):
 
 def _configure(management, destinations):
     management.kubectl("apply", "--server-side", f"--kustomize={_CHECKOUT}/manifests/crds")
-    management.kubectl("wait", "--for=condition=Established", "crd/appprojects.argoproj.io")
+    until(
+        lambda: "Established" in str(management.get("crd", "appprojects.argoproj.io")["status"]),
+        "Argo CD's kinds exist",
+    )
     management.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": ARGOCD}})
     management.kubectl("apply", f"--kustomize={_CHECKOUT}/manifests/base/config", namespace=ARGOCD)
     key = {"server.secretkey": os.urandom(16).hex()}

@@ -253,4 +253,5 @@ def test_a_central_argo_cd_joins_two_clusters_and_removes_peerd(apart, tmp_path)
                 git.push()
                 until(lambda: len(applications(north)) == 1, "the Applications are gone", 300, pause=3)
                 git.run(cleaning.replace("~/.kube/config", "$KUBECONFIG"))
-        assert at_once(_of_peerd, apart.clusters) == before
+        # Argo CD deletes in the foreground, so the gateway's Deployment stays until its Pods have drained.
+        until(lambda: at_once(_of_peerd, apart.clusters) == before, "nothing of peerd is left", 90, pause=3)
