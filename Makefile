@@ -128,6 +128,11 @@ GATE := test_upgrade.py::test_from_the_last_release_and_back test_load.py test_a
 	test_weights.py::test_five_per_cent_leave_two_pods \
 	test_mixed_names.py::test_calls_follow_the_annotation test_mixed_names.py::test_policies_answer_as_before_from_each_cluster \
 	game_day/test_game_day.py test_lost_cluster.py
+# These repeat what another scenario of the gate shows.
+GATE_REPEATS := test_load.py::test_requests_spread_over_the_pods_of_a_peer[hop-global] \
+	test_load.py::test_outlier_detection_ejects_a_bad_cluster_but_not_for_one_pod[ingress] \
+	test_no_harm.py::test_equal_waypoints_reach_the_peer_with_and_without_a_local_pod \
+	test_mixed_names.py::test_calls_follow_the_annotation[Any]
 # The first seven rounds of this seed have 13 of the 18 kinds of events.
 GATE_SEED := 650646
 gate:  ## what a release must pass: on kind, or with JOIN=a,b,c NEW_IMAGE=… LAST_IMAGE=…
@@ -136,7 +141,8 @@ ifeq ($(JOIN),)
 else
 	$(if $(LAST_IMAGE),,$(error LAST_IMAGE must name the image of the last release; see tests/real/README.md))
 	PEERD_TEST_MINUTES=10 PEERD_TEST_SEED=$${SEED:-$(GATE_SEED)} \
-		$(MAKE) --no-print-directory test-real SCENARIOS="$(addprefix tests/real/joined/,$(GATE))"
+		$(MAKE) --no-print-directory test-real \
+		SCENARIOS="$(addprefix tests/real/joined/,$(GATE)) $(addprefix --deselect=tests/real/joined/,$(GATE_REPEATS))"
 endif
 
 game-day:  ## random faults under calls in three joined clusters: JOIN=a,b,c NEW_IMAGE=…; SEED=n MINUTES=30 HOP=on PROBES=off

@@ -69,12 +69,13 @@ def is_spread(calls, pods):
     return len(calls.failed()) <= 0.005 * len(calls) and max(by_pod(calls).values()) <= 2 * len(calls) / pods
 
 
+@pytest.mark.parametrize("name", ["ordinary", "global"])
 @pytest.mark.parametrize("path", ["direct", "hop"])
-def test_requests_spread_over_the_pods_of_a_peer(staged, caller, path):
-    uneven = []
+def test_requests_spread_over_the_pods_of_a_peer(staged, caller, path, name):
+    uneven, ways = [], {title: kind for title, kind in WAYS.items() if name in title}
     with hop_in_use(staged.east) if path == "hop" else nullcontext():
         run_pods(staged, 0, 6, 0)
-        for title, kind in WAYS.items():
+        for title, kind in ways.items():
             caller.begin([kind], RATE)
             if not is_spread(shown(title, caller.watch(24)), 6):
                 uneven.append(title)
@@ -152,7 +153,9 @@ def test_faults_and_rollouts_lose_at_most_one_request_in_a_thousand(staged, call
     assert len(judged.failed()) <= len(judged) / 1000
 
 
-@pytest.mark.parametrize("title", ["grpc, waypoint, ordinary name", "http, ingress, ordinary name"])
+@pytest.mark.parametrize(
+    "title", ["grpc, waypoint, ordinary name", "http, ingress, ordinary name"], ids=["waypoint", "ingress"]
+)
 def test_outlier_detection_ejects_a_bad_cluster_but_not_for_one_pod(staged, caller, title):
     east, west, north = staged.clusters
     with applied_in(staged.clusters, *manuals_rules("outlierDetection")):
