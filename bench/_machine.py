@@ -11,7 +11,7 @@ from google.protobuf.struct_pb2 import Struct
 from bench._processes import Command, serve
 
 WORK_MS = 10.0
-"""Processor time of `fixed_work` on the machine of docs/internals/measurements.md."""
+"""Processor time of `fixed_work` on the reference machine, a virtual AMD EPYC with Python 3.11."""
 _PAUSE = 2.0  # seconds between two measurements; with this pause, measuring uses about 1 % of a core
 _FEWEST = 9  # the minimum number of measurements in a phase
 

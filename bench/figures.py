@@ -5,7 +5,7 @@ instead of `<=`, and some figures have no bar. The samples, the seed and a descr
 written to `bench/results/<benchmark>.json`, so that a figure can be checked afterwards.
 
 Machines differ in speed, so a bar for a time or for CPU use is passed in the argument `within`. Such a bar
-applies to the machine of docs/internals/measurements.md, and is scaled for slower machines.
+applies to the reference machine, a virtual AMD EPYC, and is scaled for slower machines.
 `bench/_machine.py` times a fixed piece of work during each phase of the benchmark. If that work needs twice
 the processor time that it needs on that machine, the bar is doubled. A bar is never lowered for a faster
 machine, because many measured times include fixed waits, such as the merge window.
