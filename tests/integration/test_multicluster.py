@@ -379,10 +379,11 @@ async def test_a_one_way_link_holds_although_the_other_cluster_links_back(pair, 
         assert re.search(r'cluster "west": importers \* -> \*,east=[0-9a-f]{64}\n', said)
         assert (await run("link", "--from=east", "--to=west", "--one-way")).count("already") == 2
 
-        refusal = await run("link", "--from=west", "--to=east", "--wait=3s", code=1)
-        (entry,) = set(
-            re.findall(r"does not let cluster west import; its operator can add (\S+) to", refusal)
-        )
+        # The command repeats the link's status, which a busy peerd may write after the command has given up.
+        advice = re.compile(r"does not let cluster west import; its operator can add (\S+) to")
+        link_back = "link", "--from=west", "--to=east", "--wait=1s"
+        refusal = await until(lambda: run(*link_back, code=1), advice.search)
+        (entry,) = set(advice.findall(refusal))
         annotate(east, entry)
         assert '"west" to "east": connected and in sync' in await run("link", "--from=west", "--to=east")
 
