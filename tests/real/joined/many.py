@@ -64,17 +64,26 @@ def create(team, labels=shop.EVERYWHERE, standbys=()):
     trees = [shop.service(name, labels | {"many": "yes"}) for name in SERVICES]
     for metadata in (tree["metadata"] for tree in trees if tree["metadata"]["name"] in standbys):
         metadata["annotations"] = {"peering.peerd.io/failover": f"{team.west.id},{team.north.id}"}
-    parts = ["\n".join(map(json.dumps, trees[first::5])) for first in range(5)]
 
-    def send(cluster):
-        at_once(lambda text: cluster.kubectl("create", "--validate=false", "--filename=-", text=text), parts)
+    def send(cluster, part):
+        cluster.kubectl("create", "--validate=false", "--filename=-", text="\n".join(map(json.dumps, part)))
 
-    at_once(send, team.clusters)
+    at_once(lambda cluster: _in_batches(send, cluster, trees), team.clusters)
 
 
 def delete(team):
-    # One request for the whole collection can exceed the API server's limit of a minute.
-    at_once(lambda cluster: cluster.kubectl("delete", "services", "-l=many", "--wait=false"), team.clusters)
+    def send(cluster, names):
+        # One request for the whole collection can exceed the API server's limit of a minute.
+        cluster.kubectl("delete", "services", *names, "--ignore-not-found", "--wait=false")
+
+    at_once(lambda cluster: _in_batches(send, cluster, SERVICES), team.clusters)
+
+
+def _in_batches(send, cluster, items):
+    """Send five parts of 20 items at a time. On full cores, a longer run of kubectl can time out."""
+    parts = [items[start : start + 20] for start in range(0, len(items), 20)]
+    for start in range(0, len(parts), 5):
+        at_once(lambda part: send(cluster, part), parts[start : start + 5])
 
 
 def remove(team):
