@@ -61,7 +61,7 @@ def own_accounts(team):
 
 def create(team, labels=shop.EVERYWHERE, standbys=()):
     """Create the Services in all clusters. For those in *standbys*, north gets calls only if west fails."""
-    trees = [shop.service(name, labels | {"many": "yes"}) for name in SERVICES]
+    trees = [shop.service(name, labels) for name in SERVICES]
     for metadata in (tree["metadata"] for tree in trees if tree["metadata"]["name"] in standbys):
         metadata["annotations"] = {"peering.peerd.io/failover": f"{team.west.id},{team.north.id}"}
 
@@ -80,7 +80,7 @@ def delete(team):
 
 
 def _in_batches(send, cluster, items):
-    """Send five parts of 20 items at a time. On full cores, a longer run of kubectl can time out."""
+    """Send five parts of 20 items at a time. With more items, kubectl can time out on a busy machine."""
     parts = [items[start : start + 20] for start in range(0, len(items), 20)]
     for start in range(0, len(parts), 5):
         at_once(lambda part: send(cluster, part), parts[start : start + 5])
