@@ -1,6 +1,7 @@
 """`peerd machine` in mode addon, with the manual's rights, and a machine's script on a real API server."""
 
 import json
+import shutil
 from unittest.mock import AsyncMock
 
 import pytest
@@ -13,6 +14,7 @@ from peerd.operate.clusters import open_clusters
 from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.machines.objects import Machine, Port, objects_of
+from tests.promises.samples import NINTH
 from tests.support.builders.cards import overview
 from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object
 from tests.support.oracles import rbac
@@ -113,6 +115,17 @@ async def test_a_machine_renews_its_token_and_its_roots_until_it_is_removed(east
     eventually(lambda: "gives no token" in east.run_renewal().stderr)
     assert east.file("token").count(".") == 2
     assert {path.stat().st_mode & 0o777 for path in east.scripts.folder.iterdir()} == {0o600}
+
+
+async def test_a_machine_of_0_9_0_keeps_renewing_its_token_with_its_own_script(east):
+    east.put(*json.loads((NINTH / "machine-objects.json").read_text()))
+    await east.renew()
+    await east.add()
+    credentials = shutil.ignore_patterns("token", "token-request.json", "*.pem")
+    shutil.copytree(NINTH / "machine", east.scripts.folder, ignore=credentials, dirs_exist_ok=True)
+    first = east.file("token")
+    eventually(lambda: east.run_renewal().returncode == 0)
+    assert east.file("token") != first
 
 
 async def test_a_machine_gets_no_token_of_another_account(east):

@@ -3,12 +3,16 @@
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
+from tests.support.builders import kube_objects
 from tests.support.builders.attached import attached, labelled, waypoint
-from tests.support.rigs.clusters import namespace, pod, put, service
-from tests.support.rigs.routing import Mesh
+from tests.support.builders.drafts import running_gateway
+from tests.support.rigs.addon import ORDINARY, Addon, mesh_of, ours, routed, twin
+from tests.support.rigs.clusters import namespace, pod, put, put_all, service
+from tests.support.rigs.routing import Mesh, notes, pods
 
 _GLOBAL = {"istio.io/global": "true"}
 _HTTP = {"name": "http", "port": 80, "targetPort": 8080}
+WEIGHTED = {"weights": (), "weights and a shared selector": (twin(),)}
 
 
 def addon_mesh(network):
@@ -47,3 +51,30 @@ def with_databases():
         ]
     )
     return east
+
+
+def with_weights(sample):
+    """East has two Pods of `reviews`, which need WorkloadEntries for their weight."""
+    reviews = ours(annotations=notes(weights="east=95,west=5"))
+    others = *put_all(*running_gateway()), routed(ORDINARY), *WEIGHTED[sample]
+    return mesh_of(reviews, *pods("east", 2), *others, only_asked_names=True)
+
+
+def with_subsets():
+    """East's ingress gateway routes to two versions of `reviews`. West and north have both."""
+    versions = "v1", "v2"
+
+    def of_peer(cluster):
+        yield ours()
+        for version in versions:
+            tree = kube_objects.pod(f"reviews-{version}", "reviews", f"10.{len(cluster)}.0.{version[1]}")
+            yield put("Pod", labelled(tree, {"version": version}))
+
+    subsets = [{"name": version, "labels": {"version": version}} for version in versions]
+    shares = [{"destination": {"host": ORDINARY, "subset": version}, "weight": 50} for version in versions]
+    rules = put_all(
+        attached("DestinationRule", host=ORDINARY, subsets=subsets),
+        attached("VirtualService", hosts=[ORDINARY], gateways=["public"], http=[{"route": shares}]),
+    )
+    of_peers = {"mode": RunMode.ADDON, "only_asked_names": True}
+    return Addon(ours(), *rules, objects=of_peer, of_peers=of_peers, only_asked_names=True)

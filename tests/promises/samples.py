@@ -27,6 +27,7 @@ FIFTH = HERE / "2061d1de"
 SIXTH = HERE / "106a1e52"
 SEVENTH = HERE / "eb334267"
 EIGHTH = HERE / "206d294b"
+NINTH = HERE / "1beea571"
 RELEASES = {
     "2cf9844": json.loads((HERE / "released.json").read_text()),
     "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
@@ -36,6 +37,7 @@ RELEASES = {
     "106a1e52": json.loads((SIXTH / "released.json").read_text()),
     "eb334267": json.loads((SEVENTH / "released.json").read_text()),
     "206d294b": json.loads((EIGHTH / "released.json").read_text()),
+    "1beea571": json.loads((NINTH / "released.json").read_text()),
 }
 
 

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from peerd.model.keys import ENTRY_CLUSTER
-from tests.promises.addon_cluster import addon_mesh, with_databases
-from tests.promises.samples import EIGHTH, FIFTH, FOURTH, SEVENTH, SIXTH, contains
+from tests.promises.addon_cluster import WEIGHTED, addon_mesh, with_databases, with_weights
+from tests.promises.samples import EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, contains
 from tests.support.builders.drafts import ANY, running_gateway
 from tests.support.builders.generated_objects import NORTH, WEST
 from tests.support.builders.kube_objects import GLOBAL
@@ -171,7 +171,7 @@ async def test_of_these_only_the_entries_that_no_envoy_can_call_go(network):
 
 
 @pytest.mark.parametrize("name", ["autogen.shop.cache", "autogen.shop.orders"])
-@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH, NINTH], ids=lambda folder: folder.name)
 async def test_the_service_entry_of_a_database_keeps_its_address_and_its_endpoints(name, folder):
     released = json.loads((folder / "generated.json").read_text())["databases"]
     (spec,) = (each["object"]["spec"] for each in released if each["object"]["metadata"]["name"] == name)
@@ -190,7 +190,7 @@ def global_names(replica):
 @pytest.mark.parametrize(
     ("folder", "sample", "network"),
     [
-        *((folder, network, network) for folder in (SEVENTH, EIGHTH) for network in RELEASED),
+        *((folder, network, network) for folder in (SEVENTH, EIGHTH, NINTH) for network in RELEASED),
         (SEVENTH, "spreading", "gateways"),
     ],
 )
@@ -205,11 +205,25 @@ async def test_global_names_stay_and_no_replaced_object_is_left(folder, sample, 
     assert replica.objects.keys() == east.generated.keys()
 
 
-async def test_a_mixed_name_keeps_both_of_its_service_entries():
+@pytest.mark.parametrize("folder", [EIGHTH, NINTH], ids=lambda folder: folder.name)
+async def test_a_mixed_name_keeps_both_of_its_service_entries(folder):
     east = Addon(ours(GLOBAL, annotations=ANY), *pods("east", 1), routed(HOST)).east
     write(east, *running_gateway())
-    replica = Replica(east, json.loads((EIGHTH / "generated.json").read_text())["mixed"])
+    replica = Replica(east, json.loads((folder / "generated.json").read_text())["mixed"])
     before = global_names(replica)
     await replica.work(30)
     assert [hosts for hosts, _ in before.values()] == [[HOST], [HOST]]
     assert global_names(replica) == before
+
+
+@pytest.mark.parametrize("sample", WEIGHTED)
+async def test_the_entries_for_local_weights_stay_until_their_pods_go(sample):
+    """A waypoint forgets a Pod when an entry with its address is deleted."""
+    east = with_weights(sample).east
+    replica = Replica(east, json.loads((NINTH / "generated.json").read_text())[sample])
+    entries = {key for key in replica.objects if key.startswith("WorkloadEntry/")}
+    await replica.work(30)
+    assert len(entries & replica.objects.keys()) == 4
+    east.apply(gone("Pod", "shop", pod.key.name) for pod in pods("east", 2))
+    await replica.work(30)
+    assert entries.isdisjoint(replica.objects)

@@ -19,13 +19,13 @@ from peerd.operate.install.install_file import read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.machines.folder import read_owner
 from peerd.operate.machines.objects import read_machine
-from tests.promises.samples import EIGHTH, FIFTH, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, contains
+from tests.promises.samples import EIGHTH, FIFTH, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, THIRD, contains
 
 MACHINE = json.loads((SECOND / "machine-objects.json").read_text())
 
 
 def samples(pattern):
-    folders = SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH
+    folders = SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH
     files = sorted(file for folder in folders for file in folder.glob(pattern))
     return pytest.mark.parametrize("file", files, ids=lambda file: f"{file.parent.name}/{file.name}")
 
@@ -60,9 +60,10 @@ def test_a_released_description_installs_the_same_releases_with_the_same_values(
     assert contains(now, then)
 
 
-def test_a_released_machine_is_recognised():
-    entry = next(each for each in MACHINE if each["kind"] == "WorkloadEntry")
-    assert str(read_machine(entry)) == read_owner(SECOND / "machine") == "shop/legacy"
+@samples("machine-objects.json")
+def test_a_released_machine_is_recognised(file):
+    entry = next(each for each in json.loads(file.read_text()) if each["kind"] == "WorkloadEntry")
+    assert str(read_machine(entry)) == read_owner(file.with_name("machine")) == "shop/legacy"
 
 
 @pytest.mark.skipif(not shutil.which("curl"), reason="NO CURL: the script of a machine needs it")

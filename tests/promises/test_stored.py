@@ -28,6 +28,7 @@ from tests.promises.samples import (
     FIFTH,
     FOURTH,
     HERE,
+    NINTH,
     RELEASES,
     SECOND,
     SETTINGS,
@@ -57,6 +58,7 @@ STATES = {
     "106a1e52": (SIXTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "eb334267": (SEVENTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "206d294b": (EIGHTH / "state", {"share_view": "on", "count_traffic": "off"}),
+    "1beea571": (NINTH / "state", {"share_view": "on", "count_traffic": "off"}),
 }
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
@@ -146,13 +148,13 @@ async def test_a_state_directory_keeps_a_moved_pin(east, release):
     assert west["pinnedIssuers"][0] == expected["cas"]["west"][1]
 
 
-@pytest.mark.parametrize("release", ["eb334267", "206d294b"])
+@pytest.mark.parametrize("release", ["eb334267", "206d294b", "1beea571"])
 async def test_a_state_directory_keeps_its_addresses_and_imports(east, release):
     expected = json.loads((HERE / release / "state" / "expected.json").read_text())
     assert served(await east.ztunnel()) == expected["served"]
 
 
-@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH, NINTH], ids=lambda folder: folder.name)
 async def test_a_snapshot_is_restored(folder, tmp_path, certificates):
     expected = json.loads((folder / "state" / "expected.json").read_text())
     east = Restored(folder / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))

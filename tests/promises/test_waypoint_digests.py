@@ -10,13 +10,13 @@ import msgspec
 import pytest
 
 from peerd.peering.core.resources import decode_federated_service
-from tests.promises.samples import EIGHTH, SEVENTH, SIXTH, contains
+from tests.promises.samples import EIGHTH, NINTH, SEVENTH, SIXTH, contains
 from tests.support.rigs.two_waypoints import calls_peer, gateway, learn, linked
 
 RELEASED = json.loads((SIXTH / "export.json").read_text())
 EXPORTS = {"without enforcement": RELEASED} | {
     f"{folder.name}: {situation}": export
-    for folder in (SEVENTH, EIGHTH)
+    for folder in (SEVENTH, EIGHTH, NINTH)
     for situation, export in json.loads((folder / "exports.json").read_text()).items()
 }
 
@@ -32,7 +32,7 @@ def test_a_released_export_is_read_completely(sample):
 
 @pytest.mark.parametrize(
     ("sample", "ours"),
-    [*((sample, "objects") for sample in EXPORTS), ("without enforcement", "objects in another spelling")],
+    [(sample, ours) for sample, export in EXPORTS.items() for ours in export if ours.startswith("objects")],
 )
 def test_our_waypoint_and_a_released_one_with_the_same_rules_balance_across_both_clusters(sample, ours):
     east, west = linked(EXPORTS[sample][ours], EXPORTS[sample]["objects"])

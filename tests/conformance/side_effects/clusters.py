@@ -3,6 +3,7 @@
 from collections import Counter
 from contextlib import suppress
 from fractions import Fraction
+from itertools import takewhile
 from types import SimpleNamespace
 
 from peerd.api.peering.v1 import peering_pb2
@@ -14,7 +15,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress
 from peerd.peering.core.resources import decode_federated_service, service_payload
-from tests.promises.samples import RELEASES
+from tests.promises.samples import NINTH, RELEASES
 from tests.support.builders.audiences import key_of
 from tests.support.builders.drafts import EAST, running_gateway
 from tests.support.builders.kube_objects import SYSTEM
@@ -37,7 +38,8 @@ from tests.support.rigs.hop import SERVICE_IP, choices, hop_of_addon
 HOSTS = "app.shop.svc.cluster.local", "app.shop.mesh.internal", "app.shop.svc.clusterset.local"
 ORDINARY, GLOBAL_NAME, ALIAS = HOSTS
 _PLACE = Locality(EAST.region, "a")
-_RELEASED = {field for release in RELEASES.values() for field in release.get("peering_fields", ())}
+_UP_TO_0_8_0 = takewhile(lambda commit: commit != NINTH.name, RELEASES)
+_RELEASED = {field for commit in _UP_TO_0_8_0 for field in RELEASES[commit].get("peering_fields", ())}
 
 
 def _keep_released_fields(message):
@@ -50,7 +52,7 @@ def _keep_released_fields(message):
 
 
 def _as_received(cluster, peer, *, is_older):
-    """Return what *peer* gets of *cluster*. The last release neither sends nor reads newer fields."""
+    """Return what *peer* gets of *cluster*. Release 0.8.0 neither sends nor reads newer fields."""
     exports = {}
     for name, export in exports_for(peer, cluster).items():
         message = peering_pb2.FederatedService.FromString(service_payload(export))

@@ -10,7 +10,7 @@ from tests.real import sample
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm
 from tests.real.joined.later import expect_new_service
-from tests.real.joined.streams import DENIED, Stream, contexts, listed, streaming
+from tests.real.joined.streams import DENIED, Stream, contexts, streaming
 from tests.real.joined.subsets import VERSIONED, expect_v1_of, routed_to_v1
 from tests.real.joined.team import REMOTE, ROOT, SERVERS, generated, istiod
 from tests.real.joined.waypoints import applied_in, guarded, waypoints
@@ -20,7 +20,7 @@ from tests.support.rigs.documented import commands
 
 PAGE = "docs/platform/upgrade.md"
 JOIN = f"peerd join --contexts {','.join(ROLES)}"
-LAST, LAST_IMAGE = "206d294b", os.environ.get("PEERD_TEST_LAST_IMAGE", "")
+LAST, LAST_IMAGE = "1beea571", os.environ.get("PEERD_TEST_LAST_IMAGE", "")
 ENTRIES, ENTRIES_IMAGE = "e6ece763", os.environ.get("PEERD_TEST_ENTRIES_IMAGE", "")
 """The last release that wrote each endpoint as a WorkloadEntry."""
 
@@ -39,7 +39,7 @@ def _roll_back(cluster):
 
 @pytest.mark.skipif(not LAST_IMAGE, reason=f"needs LAST_IMAGE, the image of commit {LAST}")
 def test_from_the_last_release_and_back(apart, tmp_path):
-    """West goes back first, so the two releases also meet as peers. Only the new one shares subsets."""
+    """West goes back first, so the two releases also meet as peers."""
     east, west, north = apart.clusters
     _join_with(apart, LAST, LAST_IMAGE, tmp_path)
     allowed = Stream(east, [shop.ordinary("kept")], {f"{west} passed"}, rate=2)
@@ -48,6 +48,7 @@ def test_from_the_last_release_and_back(apart, tmp_path):
         "a waypoint": allowed,
         "its DENY": allowed._replace(path="/admin", answers={DENIED}),
         "weights": Stream(east, [shop.ordinary("weighted")], contexts(east, west), rate=2),
+        "a subset": Stream(east, [shop.ordinary(VERSIONED)], {f"{east} v1", f"{west} v1"}, rate=3),
     }
     weighted = shop.service("weighted", shop.EVERYWHERE, SERVERS)
     weighted["metadata"]["annotations"] = {"peering.peerd.io/weights": "east=60,west=40"}
@@ -58,9 +59,7 @@ def test_from_the_last_release_and_back(apart, tmp_path):
         west.applied(*guarded("kept")),
         east.applied(shop.service("kept", shop.EVERYWHERE)),
         streaming(plans) as streams,
-        streaming({"a subset": Stream(east, [shop.ordinary(VERSIONED)], {f"{east} v1"}, rate=3)}) as subset,
     ):
-        began = time.monotonic()
         with streams.step("the upgrade"):
             apart.run(f"{JOIN} --image {NEW_IMAGE} --no-link-joined <<< y")
             at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), apart.clusters)
@@ -72,11 +71,7 @@ def test_from_the_last_release_and_back(apart, tmp_path):
             with streams.step(f"the way back in {clusters}"):
                 at_once(_roll_back, clusters)
                 expect_new_service(apart)
-                expect_v1_of(east, east)
-        until(lambda: not _has_entries(east, "autogenlocal"), "the last release removes the entries")
-        assert "-subset-" not in east.kubectl("get", "services", "--output=name", namespace=SYSTEM)
-    print(listed(calls := subset.calls(began)))
-    assert {call.answer for call in calls["a subset"]} == {f"{east} v1", f"{west} v1"}
+                expect_v1_of(east, east, west)
 
 
 def _has_entries(cluster, prefix="autogensvc"):

@@ -12,7 +12,7 @@ from peerd.operate.join.chart_objects import move_into_chart
 from peerd.operate.plan.steps import Release, Step, Upgrade, Write
 from peerd.operate.plan.tools import Tools
 from peerd.publish.link_manifests import gateway, listeners
-from tests.promises.samples import EIGHTH, contains
+from tests.promises.samples import EIGHTH, NINTH, contains
 from tests.support import helm
 from tests.support.fakes.running_istio import SYSTEM, Meshes
 from tests.unit.operate.joining import ARGO, FLUX, JOIN, apart, helm_values, refusal, succeed
@@ -96,6 +96,17 @@ def test_a_repository_of_0_8_0_keeps_its_paths_and_its_objects(meshes, tool, sav
     assert [tree["spec"] for tree in plain(after)] == [tree["spec"] for tree in plain(before)]
     assert contains(helm_values(after), helm_values(before))
     assert rendered(after) == []
+
+
+@pytest.mark.parametrize("tool", [*TOOLS, "central"])
+def test_a_repository_of_0_9_0_keeps_its_paths_and_its_objects(meshes, tool):
+    shutil.copytree(NINTH / tool / "east", "east")
+    before = read()
+    succeed(meshes, TOOLS.get(tool, CENTRAL))
+    assert sorted(map(str, Path().rglob("*.yaml"))) == ["east/peerd.yaml", "west/peerd.yaml"]
+    assert [tree["metadata"]["name"] for tree in read()] == [tree["metadata"]["name"] for tree in before]
+    assert [tree["spec"] for tree in rendered(read())] == [tree["spec"] for tree in rendered(before)]
+    assert contains(helm_values(read())["peerd"], helm_values(before)["peerd"])
 
 
 def test_a_card_in_the_folder_is_not_taken_for_such_a_file(meshes):
