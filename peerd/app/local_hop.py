@@ -1,6 +1,6 @@
 """What a running peerd does for the local hop: it probes the replicas, and dials peers through them.
 
-Its prober also checks the cluster IP of our gateway, which mixed global names use.
+Its prober also checks the cluster IP and the Pods of our gateway, which mixed global names use.
 """
 
 from collections.abc import Callable, Sequence

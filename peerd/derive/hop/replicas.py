@@ -1,5 +1,7 @@
 """Finds the gateway Pods that run the local hop, and in mode addon the Service in front of them."""
 
+from collections.abc import Iterable
+
 import msgspec
 
 from peerd.derive.given import Given
@@ -7,14 +9,16 @@ from peerd.derive.hop.links import HopLinks, wants_hop
 from peerd.derive.imports.entrances import hbone_port
 from peerd.derive.imports.health import address_text
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.mesh import ONLY, MeshFacts
+from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
+from peerd.derive.local.pod_facts import PodFacts
+from peerd.derive.local.services import hostname
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.problems import keyed
 from peerd.model.address import GatewayAddress, Locality, NetworkAddress, ip_text, parse_ip
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
 from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, hop_service
-from peerd.model.keys import LOCAL_HOP
+from peerd.model.keys import GATEWAY_NAME, LOCAL_HOP
 from peerd.model.kube.gateway import Gateway
 from peerd.model.printable import some
 from peerd.model.problems.hop import HopProblem
@@ -142,6 +146,24 @@ def as_network_gateway(mesh: MeshFacts, gateway: Gateway, address: bytes, port: 
         gateway=gateway.key,
         value=ip_text(address),
     )
+
+
+def host_for_ztunnels(ctx: Context, mesh: Mesh, cluster_ip: NetworkGateway, service: str) -> str:
+    """Return the address by which a mirror leads ztunnels to a *service* of our gateway.
+
+    A ztunnel would dial a *cluster_ip* as it is, and machines have no route to one. With the hostname, it
+    chooses a ready Pod itself. But it knows the Pods only if istiod's `discoverySelectors` include them.
+    """
+    if not ctx.ask(mesh.discovered, cluster_ip.namespace):
+        return cluster_ip.value
+    return hostname(service, cluster_ip.namespace, mesh.settings.domain)
+
+
+def gateway_if_ready(_uid: str, pod: PodFacts) -> Iterable[str]:
+    """Return the `<namespace>/<name>` of the Gateway whose ready replica *pod* is, as an index key."""
+    if pod.captured or pod.terminating or not pod.healthy:
+        return ()
+    return [f"{pod.shape.namespace}/{value}" for key, value in pod.shape.labels if key == GATEWAY_NAME]
 
 
 def probed_health(address: NetworkGateway, probed: Probed | None) -> Health:

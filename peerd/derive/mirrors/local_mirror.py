@@ -31,7 +31,7 @@ class LocalMirror:
 
 
 def _gateway(_ctx: Context, _key: str, address: NetworkGateway) -> dict[MirrorKey, Mirrored]:
-    """Return the Gateway that leads ztunnels to our own gateway's cluster IP."""
+    """Return the Gateway that leads ztunnels to our own gateway's Service."""
     gateway = MirrorGateway(_NETWORK, (address.value,), HBONE_PORT, address.service_account, ZTUNNELS)
     return {(LOCAL, "gateways", address.namespace, _NETWORK): gateway}
 

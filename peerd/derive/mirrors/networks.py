@@ -13,6 +13,7 @@ from math import ceil
 from msgspec.structs import replace
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.hop.replicas import host_for_ztunnels
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth, healthiest
 from peerd.derive.imports.network_gateways import remote_network
@@ -28,7 +29,7 @@ from peerd.derive.subsets.records import PeerMembers, SubsetAddress
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
-from peerd.model.hop import port_of_link
+from peerd.model.hop import hop_service, port_of_link
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mirror import ENVOYS, SIDECARS, WEIGHT_FACTOR, ZTUNNELS, Mirror, MirrorGateway, MirrorKey
 from peerd.model.private_networks import PrivateNetwork
@@ -111,6 +112,7 @@ class _PeerNetwork(Record, frozen=True):
     sidecar_port: int
     is_avoided: bool
     hop: NetworkGateway | None
+    hop_host: str  # what ztunnels get in place of its cluster IP
     uses_hop: bool
     is_flat: bool
 
@@ -226,6 +228,7 @@ class MirrorNetworks:
             network = private_network(cluster)  # istiod would take a network without a name for our own
         if is_flat:
             health = (ctx.same(self._gateways.health) or LinkHealth()).pods
+        hop = ctx.get(self._hop.service, ONLY) if gateways and not is_flat else None
         return _PeerNetwork(
             link=link,
             cluster=cluster,
@@ -235,7 +238,8 @@ class MirrorNetworks:
             rank=len(self._gateways.duplicates.preferred(ctx, link)),
             sidecar_port=0 if info is None else info.sidecar_port,
             is_avoided=health is Health.FAILING or not remaining_share(gateway, info),
-            hop=ctx.get(self._hop.service, ONLY) if gateways and not is_flat else None,
+            hop=hop,
+            hop_host=host_for_ztunnels(ctx, self._mesh, hop, hop_service(hop.gateway.name)) if hop else "",
             is_flat=is_flat,
             uses_hop=bool(gateways) and ctx.same(self._hop.in_use) is not None,
         )
@@ -335,8 +339,8 @@ def _by_port(
     """
     for_envoys = peer.uses_hop and (network, callers) == (private_network(peer.cluster), ENVOYS)
     if (hop := peer.hop) and (for_envoys or network == _hop_network(peer.cluster)):
-        port = hop_port if for_envoys else HBONE_PORT
-        yield hop.namespace, MirrorGateway(network, (hop.value,), port, hop.service_account, callers)
+        host, port = (hop.value, hop_port) if for_envoys else (peer.hop_host, HBONE_PORT)
+        yield hop.namespace, MirrorGateway(network, (host,), port, hop.service_account, callers)
         return
     addresses: dict[int, set[str]] = {}
     for gateway in peer.gateways:

@@ -8,11 +8,9 @@ from peerd.model.keys import CLUSTER, REGION, ZONE
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror import PortOverride
 from peerd.model.routing import Health, Probed, ProbedAddress
-from tests.support.builders.drafts import BY_RULE, EAST, Draft, Site, running_gateway
+from tests.support.builders.drafts import BY_RULE, EAST, Draft, Site
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
-from tests.support.rigs.clusters import put
 from tests.support.rigs.drafted import Drafted
-from tests.support.rigs.hop import hop_of_addon
 from tests.support.rigs.routing import notes
 
 SERVICES = 20
@@ -52,9 +50,11 @@ class RandomMesh:
         self.clusters.show(self.drafts)
         self.east = self.clusters.east
         probes = [self._probed(site, link) for site, link in links.items()]
-        self.east.apply([*probes, *(hop_of_addon() if random.random() < 0.3 else ())])
+        self.east.apply(probes)
+        if random.random() < 0.3:
+            self.clusters.run_hop()
         self.has_gateway = random.random() < 0.8
-        self.east.apply(put(tree["kind"], tree) for tree in running_gateway(ready=self.has_gateway))
+        self.clusters.run_gateway(ready=self.has_gateway)
         self.east.apply([PortOverrideChange(PortOverride("" if random.random() < 0.8 else "no answer"))])
 
     def _nodes(self):

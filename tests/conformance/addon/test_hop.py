@@ -8,7 +8,7 @@ from tests.support.builders.drafts import BY_RULE, EAST, NORTH, WEST, Draft
 from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod
 from tests.support.rigs.bare_istiod.callers import INGRESS, WAYPOINT, ZTUNNEL, AskedIstiod, Question, used
 from tests.support.rigs.drafted import Drafted, Stored
-from tests.support.rigs.hop import SERVICE_IP, gateway, hop_of_addon
+from tests.support.rigs.hop import HOP_IPS, REPLICA_IPS, gateway
 
 _PEERS_PER_CENT = {
     ("app.remote.svc.cluster.local", (ZTUNNEL, INGRESS)): 100,
@@ -44,14 +44,14 @@ def _expect_gateways(answers, *addresses):
 def test_a_real_istiod_leads_all_callers_to_the_hop_and_back(new_api_server, tmp_path):
     api, clusters, drafts = new_api_server(), Drafted((WEST, NORTH)), _drafts()
     clusters.show(drafts)
-    clusters.east.apply(hop_of_addon())
+    clusters.run_hop()
     with ServedMirrors(clusters.east.mirrored) as mirrors:
         Stored(api).show([*clusters.of_east(), mirrors.secret()])
         with AskedIstiod(api, tmp_path) as istiod:
             answers = istiod.settled(drafts)
-            _expect_gateways(answers, SERVICE_IP)
+            _expect_gateways(answers, *HOP_IPS)
             paths = answers[Question("app.mixed.svc.cluster.local", 80, "", ZTUNNEL)].paths
-            far = next(path for path in paths if path.address == f"{SERVICE_IP}:15008")
+            far = next(path for path in paths if path.address == f"{REPLICA_IPS[0]}:15007")
             assert far.details.endswith("/ns/istio-system/sa/own")
             assert {identity.rpartition("/")[2] for identity in far.identities} == {"east", "west", "north"}
 

@@ -4,13 +4,12 @@ from collections import Counter
 
 import pytest
 
-from tests.support.builders.drafts import ANY, EAST, NEAR, NORTH, WEST, Draft, running_gateway
+from tests.support.builders.drafts import ANY, EAST, GATEWAY_POD_IP, NEAR, NORTH, WEST, Draft
 from tests.support.builders.kube_objects import GLOBAL
 from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod
 from tests.support.rigs.bare_istiod.callers import INGRESS, WAYPOINT, ZTUNNEL, AskedIstiod, Question, used
 from tests.support.rigs.drafted import Drafted, Stored
 from tests.support.rigs.routing import notes
-from tests.support.rigs.two_waypoints import write
 
 FAR, FLAT = (WEST, NORTH), (NEAR, NORTH)
 HERE, BY_SIZE = {EAST: 100}, {EAST: 20, WEST: 40, NORTH: 40}
@@ -64,7 +63,7 @@ def _shares(answers, service, caller):
 def test_each_caller_gets_the_shares_that_the_service_asks_for(new_api_server, tmp_path):
     drafts = [_draft(name, number) for number, name in enumerate(CASES)]
     mesh, api = Drafted([WEST, NORTH, NEAR]), new_api_server()
-    write(mesh.east, *running_gateway())
+    mesh.run_gateway()
     mesh.show(drafts)
     with ServedMirrors(mesh.east.mirrored) as mirrors:
         Stored(api).show([*mesh.of_east(), mirrors.secret()])
@@ -76,3 +75,5 @@ def test_each_caller_gets_the_shares_that_the_service_asks_for(new_api_server, t
             seen[name, caller] = _shares(answers, f"{service}.{name}", caller)
             wanted[name, caller] = [of_ztunnels] if caller == ZTUNNEL else of_envoys
     assert seen == wanted
+    paths = answers[Question("app.any.mesh.internal", 80, "", ZTUNNEL)].paths
+    assert f"{GATEWAY_POD_IP}:15008" in {path.address for path in paths}

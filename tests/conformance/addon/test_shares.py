@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.derive.routing import steering_policies
-from peerd.model.address import Locality, ip_text
+from peerd.model.address import Locality
 from peerd.model.routing import Health
 from peerd.model.steering import read_steering
 from peerd.publish.service_conditions import ROUTED, service_conditions
@@ -27,7 +27,7 @@ from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod
 from tests.support.rigs.bare_istiod.callers import INGRESS, WAYPOINT, AskedIstiod, Question, used
 from tests.support.rigs.clusters import put
 from tests.support.rigs.drafted import Stored
-from tests.support.rigs.hop import SERVICE_IP, choices
+from tests.support.rigs.hop import HOP_IPS, choices
 
 SEEDS = range(int(os.environ.get("PEERD_TEST_SITUATIONS", "200")) // SERVICES)
 CONFIRMED = range(200 // SERVICES)
@@ -57,14 +57,9 @@ class Callers:
         for zone in self._mesh.zones:
             client = Client(EAST.network, cluster=EAST.name, locality=Locality(EAST.region, zone))
             try:
-                targets = ztunnel.request(client, host, 80)
+                weights.update(ztunnel.dialled(client, host, 80))
             except RefusedError:
                 return {}
-            for target in targets:
-                assert not target.problem
-                pod = target.workload
-                address = pod.addresses[0] if pod.addresses else pod.network_gateway.destination.address
-                weights[ip_text(address)] += target.share
         return self._by_cluster(host, weights, envoy=False)
 
     def of_subset(self, situation):
@@ -81,7 +76,7 @@ class Callers:
         shares = Counter()
         for address, weight in weights.items():
             ip, part = address.partition(":")[0], 100 * Fraction(weight) / sum(weights.values())
-            if ip != SERVICE_IP:
+            if ip not in HOP_IPS:
                 shares[self._sites[ip.split(".")[1] if ip.startswith("10.") else ip[-1]]] += part
                 continue
             orders = choices(self._mesh.east, host, envoy=envoy)

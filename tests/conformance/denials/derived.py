@@ -27,6 +27,7 @@ from tests.support.rigs.clusters import AMBIENT_PROFILE, Cluster, config_map, ea
 from tests.support.rigs.gateways import ACCOUNT
 
 _ONLY_FOR_PEERD = {"ServiceExport", "NetworkPolicy"}
+OWN_GATEWAY = "10.1.254.1"  # the Pod of east's gateway
 
 
 class Derived:
@@ -46,7 +47,7 @@ class Derived:
                 *links_of_kind(kinds[site.name], peer.link(annotations=notes)),
             ]
             changes = [
-                *(put(tree["kind"], tree) for tree in running_gateway() if site == EAST),
+                *(put(tree["kind"], tree) for tree in running_gateway(address=OWN_GATEWAY) if site == EAST),
                 TrustChange(Trust(), issuers[site.name]),
                 istiods_of((1, 31, 0)),
                 config_map(json.dumps(AMBIENT_PROFILE | batch.mesh[site])),
@@ -76,6 +77,7 @@ class Derived:
         for number, entry in enumerate((tree for tree in written if tree["kind"] == "ServiceEntry"), 1):
             if not entry["metadata"]["name"].startswith(SECOND_PREFIX):
                 entry["spec"]["addresses"] = [f"240.240.{site.number}.{number}"]
+        written += running_gateway(address=OWN_GATEWAY)[1:] if site == EAST else []
         return [tree for tree in (*self._trees[site], *written) if tree["kind"] not in _ONLY_FOR_PEERD]
 
     def problems(self, setup):

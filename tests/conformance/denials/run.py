@@ -23,13 +23,12 @@ from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT
 from peerd.transport.tls import public_key_sha256
 from tests.conformance.denials import proxies
 from tests.conformance.denials.calls import Applications, Callers
-from tests.conformance.denials.derived import Derived
+from tests.conformance.denials.derived import OWN_GATEWAY, Derived
 from tests.conformance.denials.judge import DENIED_TCP
 from tests.conformance.denials.policies import PROXIES
 from tests.conformance.denials.setups import AUTHORIZER_PORT, STRAIGHT, WAYS, Batch, owner_of
 from tests.conformance.no_harm.stages import KINDS, QUIET_FLAGS
 from tests.support.apiserver import ApiServer, crds, find
-from tests.support.builders.drafts import GATEWAY_IP
 from tests.support.builders.identities import cluster_bundle, material, new_root
 from tests.support.builders.link_kinds import OWNERS_CA
 from tests.support.rigs.bare_istiod import ServedMirrors
@@ -182,7 +181,7 @@ async def _ask(seed, east, west, mirrors):
             async with AsyncExitStack() as stack:
                 await _start_gateway(stack, west.ca, west.site.gateway, derived.west)
                 if batch.around.is_drawn and way == STRAIGHT:  # a waypoint calls our Pods directly
-                    await _start_gateway(stack, east.ca, GATEWAY_IP, derived.east)
+                    await _start_gateway(stack, east.ca, OWN_GATEWAY, derived.east)
                 record[way] = {
                     "answers": await _send(stack, east, batch, west),
                     "open": derived.open_ways(batch.setups),

@@ -7,7 +7,7 @@ from itertools import takewhile
 from types import SimpleNamespace
 
 from peerd.api.peering.v1 import peering_pb2
-from peerd.model.address import Locality, ip_text
+from peerd.model.address import Locality
 from peerd.model.changes import IstiodChange, ProbeChange, TrustChange
 from peerd.model.federation import Trust
 from peerd.model.gateway_config import PAST_WAYPOINT
@@ -33,7 +33,7 @@ from tests.support.oracles.istiod_model.envoys import Envoys
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.addon import for_ztunnels, mirrors, of_users, routed
 from tests.support.rigs.clusters import Cluster, eastwest_gateway, gone, put
-from tests.support.rigs.hop import SERVICE_IP, choices, hop_of_addon
+from tests.support.rigs.hop import HOP_IPS, choices, hop_of_addon
 
 HOSTS = "app.shop.svc.cluster.local", "app.shop.mesh.internal", "app.shop.svc.clusterset.local"
 ORDINARY, GLOBAL_NAME, ALIAS = HOSTS
@@ -139,7 +139,7 @@ class Clusters:
         names, shares = {str(site.number): site.name for site in self._clusters}, Counter()
         for address, weight in weights.items():
             ip, share = address.partition(":")[0], Fraction(weight) / sum(weights.values())
-            if ip == SERVICE_IP:
+            if ip in HOP_IPS:
                 orders = choices(self._east, host, envoy=envoy)
                 for order, chosen in orders.items():
                     shares[order.split()[0], "hop"] += share * chosen / sum(orders.values())
@@ -180,10 +180,7 @@ class Clusters:
 
 
 def _of_ztunnel(records, host):
-    weights, client = Counter(), Client(EAST.network, cluster=EAST.name, locality=_PLACE)
+    client = Client(EAST.network, cluster=EAST.name, locality=_PLACE)
     with suppress(RefusedError):
-        for target in Ztunnel(records.values()).request(client, host, 80):
-            pod = target.workload
-            address = pod.addresses[0] if pod.addresses else pod.network_gateway.destination.address
-            weights[ip_text(address)] += target.share
-    return weights
+        return Ztunnel(records.values()).dialled(client, host, 80)
+    return {}

@@ -9,7 +9,7 @@ from tests.support.builders.kube_objects import HTTP, SYSTEM, kube_object, names
 
 BY_RULE = {"istio.io/global": "true"}
 ANY = {"networking.istio.io/traffic-distribution": "Any"}
-GATEWAY_IP = "10.1.255.1"
+GATEWAY_IP, GATEWAY_POD_IP = "10.1.255.1", "10.1.255.2"
 DISCOVERED = {"mesh": "one"}
 OF_WAYPOINT = {
     "gateway.istio.io/managed": "istio.io-mesh-controller",
@@ -64,13 +64,13 @@ NORTH = Site("north", 3, "north-net", "eu")
 NEAR = Site("near", 4, "east-net", "us")
 
 
-def running_gateway(*, ready=True):
+def running_gateway(*, ready=True, address=GATEWAY_POD_IP):
     """Return east's own east-west Gateway, with its Service and its Pod."""
     spec = {
         "gatewayClassName": "istio-eastwest",
         "listeners": [{"name": "a", "port": 15008, "protocol": "HBONE"}],
     }
-    pod = kube_objects.pod("eastwest", "eastwest", "10.1.255.2", namespace=SYSTEM, ambient=False, ready=ready)
+    pod = kube_objects.pod("eastwest", "eastwest", address, namespace=SYSTEM, ambient=False, ready=ready)
     pod["metadata"]["labels"]["gateway.networking.k8s.io/gateway-name"] = "eastwest"
     service = kube_objects.service(
         "eastwest", ports=[{"port": 15008}], namespace=SYSTEM, clusterIP=GATEWAY_IP

@@ -4,7 +4,7 @@ It uses only the records that a control plane has sent. It returns every endpoin
 each endpoint it gives the share of requests, and the reason if those requests would fail.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from fractions import Fraction
 
 from peerd.model.address import (
@@ -272,6 +272,18 @@ class Ztunnel:
         return tuple(
             sorted({*gateway.subject_alt_names, *members})
         ), "" if members else "network gateway not found"
+
+    def dialled(self, client, destination, port):
+        """Return the share of each host to which the calls of a `request` open their connections."""
+        shares = Counter()
+        for target in self.request(client, destination, port):
+            assert not target.problem
+            if target.path != DOUBLE_HBONE:
+                shares[_host(target.workload)] += target.share
+                continue
+            for (host, _), part in self.entrances(client, target.workload).items():
+                shares[host] += target.share * part
+        return shares
 
     def entrances(self, client, workload):
         """Return the share of each host and port at which the outer tunnel to a remote workload may end."""

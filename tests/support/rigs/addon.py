@@ -16,7 +16,7 @@ from tests.support.oracles.istiod_model.envoys import remote_endpoints
 from tests.support.oracles.istiod_model.remote_clusters import RemoteCluster
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.clusters import namespace, put, service, sidecar
-from tests.support.rigs.hop import SERVICE_IP
+from tests.support.rigs.hop import HOP_IPS
 from tests.support.rigs.routing import ADDRESSES, Mesh, change, pods, reviews
 from tests.support.rigs.tenants import gateway_with_hop
 
@@ -86,16 +86,19 @@ class Addon(Mesh):
         except RefusedError:
             return []
 
+    def dialled(self, host=ORDINARY):
+        """Return the share of each address to which ztunnels connect."""
+        caller = Client(network=self.network("east"), cluster="east")
+        try:
+            return Ztunnel(for_ztunnels(self.east).values()).dialled(caller, host, 80)
+        except RefusedError:
+            return {}
+
     def percent(self, host=ORDINARY):
         """Return each cluster's share of the calls of ztunnels."""
         shares = Counter()
-        for target in self.targets(host):
-            assert not target.problem
-            workload = target.workload
-            address = (
-                workload.addresses[0] if workload.addresses else workload.network_gateway.destination.address
-            )
-            shares[self._owner(ip_text(address))] += target.share
+        for address, share in self.dialled(host).items():
+            shares[self._owner(address)] += share
         return {cluster: round(100 * share) for cluster, share in shares.items() if round(100 * share)}
 
     def of_envoys(self, host=ORDINARY, port=80, *, sidecar=False):
@@ -106,7 +109,7 @@ class Addon(Mesh):
         return weights
 
     def _owner(self, address):
-        if address == SERVICE_IP:
+        if address in HOP_IPS:
             return "hop"
         for name, peer in self.peers.items():
             pods = (record for record in peer.addresses.values() if isinstance(record, Workload))

@@ -8,11 +8,12 @@ from peerd.model.generated import SECOND_PREFIX
 from peerd.model.mode import RunMode
 from peerd.xds.core.address import address_payload, decode_address
 from tests.support.apiserver import crds
-from tests.support.builders.drafts import EAST
+from tests.support.builders.drafts import EAST, running_gateway
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.beside import SAFE, manifests
 from tests.support.rigs.addon import istiods_of, routed
-from tests.support.rigs.clusters import CREATED, Cluster, gone, put
+from tests.support.rigs.clusters import CREATED, Cluster, gone, put, put_all
+from tests.support.rigs.hop import hop_of_addon, seen_by_istiod
 from tests.support.rigs.tenants import gateway_with_hop
 
 RECORDED_ISTIO = (1, 30, 3)  # the oldest release that gives the recorded answers
@@ -48,6 +49,16 @@ class Drafted:
         }
         self.east = Cluster(EAST.name, [istiods_of(RECORDED_ISTIO)], network=EAST.network, **settings)
         self.trees = {site: {} for site in (EAST, *peers)}
+        self._of_gateways = []
+
+    def run_gateway(self, *, ready=True):
+        gateway, *backends = running_gateway(ready=ready)
+        self.east.apply(put_all(gateway, *backends))
+        self._of_gateways += backends
+
+    def run_hop(self):
+        self.east.apply(hop_of_addon())
+        self._of_gateways += seen_by_istiod()
 
     def show(self, drafts, *everywhere):
         """Replace the objects of all clusters, and let them exchange summaries."""
@@ -71,7 +82,7 @@ class Drafted:
         """Return the objects of users, and those that peerd would write."""
         generated = manifests(self.east.generated).items()
         written = (kube_object(key.partition("/")[0], "") | tree for key, tree in generated)
-        return [*self.trees[EAST].values(), *written]
+        return [*self.trees[EAST].values(), *self._of_gateways, *written]
 
 
 class Stored:

@@ -9,6 +9,8 @@ from tests.support.rigs.routing import HOST, notes
 
 ISSUER = "a" * 64
 SERVICE_IP = "10.96.7.7"
+REPLICA_IPS = "10.0.9.1", "10.0.9.2"
+HOP_IPS = SERVICE_IP, *REPLICA_IPS
 
 
 def gateway(value="true", port=15008, name="own"):
@@ -23,10 +25,14 @@ def gateway(value="true", port=15008, name="own"):
 
 
 def replica(number, **options):
+    return put("Pod", _pod(number, **options))
+
+
+def _pod(number, **options):
     options = {"namespace": "istio-system", "ambient": False, "ports": {"hop": 15007}} | options
     tree = kube_objects.pod(f"own-{number}", "own", f"10.0.9.{number}", **options)
     tree["metadata"]["labels"]["gateway.networking.k8s.io/gateway-name"] = "own"
-    return put("Pod", tree)
+    return tree
 
 
 def hop(value="true"):
@@ -35,9 +41,14 @@ def hop(value="true"):
 
 def hop_of_addon(value="true"):
     """Add the Service that peerd would write."""
+    return [*hop(value), put("Service", seen_by_istiod()[0])]
+
+
+def seen_by_istiod():
+    """Return the hop's Service and its Pods."""
     (tree,) = service_of_hop(gateway().object, [15008]).values()
     tree["spec"]["clusterIP"] = SERVICE_IP
-    return [*hop(value), put("Service", {"apiVersion": "v1", "kind": "Service", **tree})]
+    return [{"apiVersion": "v1", "kind": "Service", **tree}, _pod(1), _pod(2)]
 
 
 def choices(cluster, host, *, envoy=False):

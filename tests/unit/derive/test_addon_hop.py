@@ -5,9 +5,18 @@ import pytest
 from peerd.derive.routing.assignment import MESH_LOCALITY_RULE
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders.kube_objects import kube_object
-from tests.support.rigs.addon import GUARDED, ORDINARY, for_envoys, for_ztunnels, mesh_of, ours
+from tests.support.rigs.addon import (
+    GUARDED,
+    IN_MESH,
+    ORDINARY,
+    PROFILE,
+    for_envoys,
+    for_ztunnels,
+    mesh_of,
+    ours,
+)
 from tests.support.rigs.clusters import config_map, gone, put, remote_gateway, sidecar, system
-from tests.support.rigs.hop import SERVICE_IP, choices, codes, gateway, hop_of_addon, replica
+from tests.support.rigs.hop import REPLICA_IPS, SERVICE_IP, choices, codes, gateway, hop_of_addon, replica
 from tests.support.rigs.routing import FAILING, GOOD, HOST, behind_waypoint, change, notes, pods, scale
 from tests.support.rigs.tenants import gateway_with_hop
 
@@ -134,6 +143,17 @@ def test_calls_go_directly_while_the_service_could_lose_some():
     expect_direct("HopServiceUnusable")
 
 
+@pytest.mark.parametrize("host", [ORDINARY, HOST])
+def test_ztunnels_dial_the_ready_pods_with_the_hop_because_machines_reach_no_cluster_ip(host):
+    mesh = mesh_of(ours(), *hop_of_addon(), replica(3, ready=False), replica(4, ports={}))
+    assert mesh.dialled(host).keys() == set(REPLICA_IPS)
+
+
+def test_ztunnels_dial_the_cluster_ip_if_istiod_does_not_see_the_pods():
+    only_shop = config_map(f"{PROFILE}discoverySelectors: [{{matchLabels: {IN_MESH}}}]")
+    assert mesh_of(ours(), *hop_of_addon(), only_shop).dialled().keys() == {SERVICE_IP}
+
+
 def test_the_service_and_the_routes_stay_until_the_last_replica_has_gone():
     mesh = mesh_of(ours(), *hop_of_addon())
     mesh.east.apply([gateway("false")])
@@ -152,7 +172,7 @@ def test_ztunnels_keep_all_gateways_while_they_switch():
         return {uid for uid in for_ztunnels(mesh.east) if uid.startswith("NetworkGateway/")}
 
     before = gateways()
-    assert any(SERVICE_IP in uid for uid in before)
+    assert any("/peerd-hop.west/" in uid for uid in before)
     for value, shares in (("true", HOP), ("false", PEERS)):
         mesh.east.apply([gateway(value)])
         assert (mesh.percent(), gateways()) == (shares, before)

@@ -13,7 +13,7 @@ from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders import attached, kube_objects
 from tests.support.builders.audiences import key_of
-from tests.support.builders.drafts import ANY, GATEWAY_IP, running_gateway
+from tests.support.builders.drafts import ANY, GATEWAY_IP, GATEWAY_POD_IP, running_gateway
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
 from tests.support.builders.network_policies import IN_CLUSTER, IN_NAMESPACE, network_policy, to_ranges
 from tests.support.rigs import explained
@@ -135,8 +135,24 @@ def test_our_pods_get_all_calls_without_a_write_when_the_peers_go(is_dead):
     assert (is_direct(mesh), mesh.percent(HOST)) == (False, HERE)
 
 
-def test_ztunnels_return_to_the_direct_way_until_our_gateway_is_stable():
-    mesh, address = mixed(), f"{GATEWAY_IP}:15008"
+def test_ztunnels_dial_our_gateways_pod_because_machines_reach_no_cluster_ip():
+    assert mixed().dialled(HOST).keys() == {GATEWAY_POD_IP, ADDRESSES["west"], ADDRESSES["north"]}
+
+
+@pytest.mark.parametrize(
+    "fields", [{}, {"deletionTimestamp": "2026-01-02T00:00:00Z"}], ids=["starts", "stops"]
+)
+def test_a_replica_of_our_gateway_that_starts_or_stops_moves_no_call(fields):
+    mesh, other = mixed(), running_gateway(ready=bool(fields), address="10.1.255.3")[-1]
+    other["metadata"] |= {"name": "other", **fields}
+    write(mesh.east, other)
+    mesh.results("eastwest", Probed((ProbedAddress("10.1.255.3:15008", FAILING),)))
+    assert mesh.dialled(HOST) == mixed().dialled(HOST)
+
+
+@pytest.mark.parametrize("ip", [GATEWAY_IP, GATEWAY_POD_IP])
+def test_ztunnels_return_to_the_direct_way_until_our_gateway_is_stable(ip):
+    mesh, address = mixed(), f"{ip}:15008"
     assert (SYSTEM, "eastwest", address) in mesh.east.hop_replicas
     for health in (FAILING, RECOVERING, GOOD):
         probed = Probed((ProbedAddress(address, health),))

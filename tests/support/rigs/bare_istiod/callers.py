@@ -182,7 +182,7 @@ def _path(ztunnel: Ztunnel, client: Client, target: Target, priority: int) -> Pa
     if target.problem:
         address, details = f"{target.problem}:0", ""
     elif target.path == DOUBLE_HBONE:
-        ((host, port),) = ztunnel.entrances(client, pod)
+        host, port = min(ztunnel.entrances(client, pod))  # one replica stands for our own gateway
         address, details = f"{host}:{port}", " ".join(target.outer)
     else:
         labels = pod.workload_name, pod.canonical_name, pod.canonical_revision, pod.cluster_id
