@@ -4,7 +4,7 @@ import json
 import os
 import shlex
 import sys
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 
@@ -69,6 +69,26 @@ def run(machine, command):
     return done.stdout
 
 
+def ask(machine, requests):
+    return json.loads(run(machine, shlex.join([sys.executable, str(_ASK), json.dumps(requests)])))
+
+
+@contextmanager
+def without_route_to_gateway_services(machine, cluster):
+    """Keep the machine's default route from leading to the cluster IPs of the east-west gateway."""
+    meta = cluster.gateways()[0]["metadata"]
+    services = cluster.items("service", namespace=meta["namespace"])
+    addresses = [
+        to["spec"]["clusterIP"] for to in services if to["metadata"]["name"].startswith(meta["name"])
+    ]
+    assert addresses
+    with ExitStack() as stack:
+        for address in addresses:
+            run(machine, f"ip route add unreachable {address}")
+            stack.callback(run, machine, f"ip route del unreachable {address}")
+        yield
+
+
 def wrong_answers(caller, expected):
     """Make one call for each host and path in *expected*, which has the right body or status of each.
 
@@ -76,7 +96,7 @@ def wrong_answers(caller, expected):
     """
     requests = [(host, path, {}) for host, path in expected]
     if isinstance(caller, Machine):
-        answers = json.loads(run(caller, shlex.join([sys.executable, str(_ASK), json.dumps(requests)])))
+        answers = ask(caller, requests)
     else:
         answers = shop.ask(caller[0], requests, caller[1])
     return {

@@ -5,8 +5,10 @@ that time.
 """
 
 import json
+import re
 import time
-from contextlib import ExitStack, contextmanager
+from collections import Counter
+from contextlib import ExitStack, contextmanager, nullcontext
 
 import grpc
 import pytest
@@ -19,12 +21,13 @@ from peerd.api.istio.ca_pb2 import IstioCertificateRequest, IstioCertificateResp
 from tests.real import sample
 from tests.real.clusters import NAMESPACE, SYSTEM, at_once, conditions, until
 from tests.real.empty import helm
+from tests.real.hop import hop_in_use
 from tests.real.joined import machines
 from tests.real.joined.machines import adapted, expect, follow, machine_of, run
-from tests.real.joined.streams import Stream, streaming
-from tests.real.joined.team import LOCAL, REMOTE, ROOT, istiod, start
+from tests.real.joined.streams import Stream, contexts, streaming
+from tests.real.joined.team import LOCAL, REMOTE, ROOT, SERVERS, istiod, start
 from tests.real.joined.waypoints import applied_in
-from tests.real.pods import named
+from tests.real.pods import named, programs
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import EVERYWHERE, GATEWAY_API, WITH_GLOBAL_NAME, ordinary
 from tests.support.rigs.documented import blocks, commands, comparable
@@ -41,6 +44,7 @@ GUARDED = {"istio.io/use-waypoint": WAYPOINT}
 NAMES = ordinary, sample.host
 CERTIFICATE_SECONDS = 240
 RESET = 0
+WEIGHTS, NEIGHBOUR = "peering.peerd.io/weights", f"{NAMESPACE}-neighbour"
 
 
 def denial(name, target, *rules):
@@ -159,6 +163,77 @@ def test_the_machine_takes_the_current_roots(legacy, calls):
     assert roots.read_text() == current
     assert not run(legacy, "systemctl start ztunnel-token.service")
     expect(calls, seconds=0)
+
+
+def neighbour(cluster):
+    """Return another namespace. Its Service `web` has no waypoint, both names and a shared selector."""
+    labels = cluster.get("namespace", NAMESPACE)["metadata"]["labels"]
+    del labels["kubernetes.io/metadata.name"]
+    pod = shop.pod("web", cluster.context, {"web": "yes"})
+    pod["spec"]["serviceAccountName"] = "web"
+    services = shop.service("web", WITH_GLOBAL_NAME), shop.service("twin", {}, {"web": "yes"})
+    trees = programs(), named("v1", "ServiceAccount", "web"), pod, *services
+    for tree in trees:
+        tree["metadata"]["namespace"] = NEIGHBOUR
+    return {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": NEIGHBOUR, "labels": labels},
+    }, *trees
+
+
+def test_a_waypoints_deny_holds_for_its_address_while_another_namespace_has_weights(team, legacy):
+    """The weights come last, because a ztunnel takes the later of two entries with one address."""
+    east, west, name, address = team.east, team.west, "address-waypoint", f"{legacy.address}:8080"
+    waypoint = shop.gateway(name, "istio-waypoint", name="mesh", port=15008, protocol="HBONE")
+    waypoint["metadata"]["labels"] = {"istio.io/waypoint-for": "all"}
+    deny = shop.policy(
+        name, "DENY", {"group": GATEWAY_API, "kind": "Gateway", "name": name}, paths=["/admin"]
+    )
+    guarded = {(east, "one"): {(address, "/"): f"{east} legacy", (address, "/admin"): 403}}
+
+    def outcome_of_weights():
+        return re.search(
+            r"west gets 25 %|do not hold exactly", str(east.get("service", "web", NEIGHBOUR)["status"])
+        )
+
+    with east.applied(waypoint, deny, *neighbour(east)), west.applied(*neighbour(west)), ExitStack() as stack:
+        start(east, waypoint, name)
+        east.kubectl("label", "workloadentry", "legacy-machine", f"istio.io/use-waypoint={name}")
+        stack.callback(east.kubectl, "label", "workloadentry", "legacy-machine", "istio.io/use-waypoint-")
+        expect(guarded)
+        shop.answered_by(east, f"web.{NEIGHBOUR}.svc.cluster.local", contexts(east, west))
+        east.kubectl("annotate", "service", "web", f"{WEIGHTS}=east=75,west=25", namespace=NEIGHBOUR)
+        print("\nthe weights:", until(outcome_of_weights, "the status shows the weights", 120)[0])
+        for _ in range(15):
+            expect(guarded, seconds=0)
+            time.sleep(1)
+
+
+@pytest.mark.parametrize("has_hop", [False, True], ids=["without_hop", "with_hop"])
+def test_it_calls_a_mixed_name_without_a_route_to_cluster_ips(team, legacy, has_hop):
+    if team.is_flat:
+        pytest.skip("ztunnels take our gateway only beside peers on other networks")
+    east, host, both = team.east, sample.host("halves"), contexts(team.east, team.west)
+    service = shop.service("halves", {shop.SCOPE: "global"}, SERVERS)
+    service["metadata"]["annotations"] = {WEIGHTS: "east=50,west=50"}
+
+    def answers(count):
+        seen = Counter(body for _, body in machines.ask(legacy, [(host, "/", {})] * count))
+        print(f"\n{seen}", end="")
+        return set(seen)
+
+    def takes_hop():
+        return bool(run(legacy, "ss -Htn state established dport = :15007"))
+
+    with (
+        applied_in((east, team.west), service),
+        hop_in_use(east) if has_hop else nullcontext(),
+        machines.without_route_to_gateway_services(legacy, east),
+    ):
+        shop.answered_by(east, host, both)
+        until(lambda: answers(10) == both and takes_hop() == has_hop, "both clusters answer the machine", 90)
+        assert answers(100) == both
 
 
 @contextmanager
