@@ -16,7 +16,7 @@ from peerd.operate.machines import work
 from peerd.operate.machines.objects import Machine, Port, objects_of
 from tests.promises.samples import NINTH
 from tests.support.builders.cards import overview
-from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object
+from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object, pod
 from tests.support.oracles import rbac
 from tests.support.rigs.documented import blocks, cluster_role
 from tests.support.rigs.machine_scripts import Scripts
@@ -196,7 +196,21 @@ async def test_the_entry_of_a_peers_endpoint_is_no_machine(east):
     assert "INSTANCE_IP=203.0.113.5\n" in east.file("ztunnel.env")
 
 
-async def test_an_account_that_others_may_use_gets_a_warning(east):
+@pytest.mark.parametrize("account", ["web", "default"])
+async def test_an_account_that_pods_may_use_gets_a_warning_before_any_write(east, account):
     east.put(kube_object("ServiceAccount", "web", "shop"))
-    await east.add(account="web")
-    assert "will not revoke its tokens" in "".join(east.words)
+    _, notes = await work.generate(east.cluster, Machine("shop", **LEGACY | {"account": account}))
+    await east.add(account=account)
+    assert f"the Pods of ServiceAccount shop/{account} gain" in east.words[0]
+    assert "will not revoke its tokens" in east.words[1]
+    assert east.words[0] in notes
+
+
+async def test_a_machines_account_gets_that_warning_only_once_a_pod_uses_it(east):
+    east.api.admin.create(pod("web", "web", "10.1.0.1"))
+    await east.add()
+    await east.add(name="second", address="203.0.113.6")
+    assert "Warning" not in "".join(east.words)
+    east.api.admin.create(pod("legacy", "legacy", "10.1.0.2"))
+    await east.add()
+    assert "the Pods of ServiceAccount shop/legacy gain" in "".join(east.words)

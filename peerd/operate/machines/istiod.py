@@ -8,6 +8,8 @@ import msgspec
 from peerd.derive.objects.istiod_flags import selects_entries
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.kube import resources
+from peerd.kube.base import FORBIDDEN, ApiError
+from peerd.model import keys
 from peerd.model.documents import write_yaml
 from peerd.model.keys import MACHINES
 from peerd.model.kube.core import Deployment
@@ -18,7 +20,7 @@ from peerd.operate.control_plane import PageError, read_from_pod
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.running_istio import Istio
 from peerd.operate.machines.objects import Machine
-from peerd.operate.trees import NAMESPACE, Tree, is_ready
+from peerd.operate.trees import NAMESPACE, Tree, is_ready, label
 
 GUIDE = "docs/optional/machines.md"
 _DEBUG_PORT = 15014
@@ -63,6 +65,37 @@ async def is_discovered(cluster: Cluster, istio: Istio, namespace: str, added: d
     tree = await cluster.client.get(NAMESPACE, "", namespace) or {"metadata": {}}
     labels = {"kubernetes.io/metadata.name": namespace, **(tree["metadata"].get("labels") or {}), **added}
     return any(selector.matches(labels) for selector in istio.mesh.discovery_selectors)
+
+
+async def account_warnings(cluster: Cluster, machine: Machine) -> list[str]:
+    """Return what a machine and Pods would gain from each other, if they may share its ServiceAccount."""
+    account = await cluster.client.get(resources.SERVICE_ACCOUNT, machine.namespace, machine.account)
+    # Kubernetes creates the account `default` in every namespace, for Pods.
+    is_foreign = machine.account == "default" or (account is not None and not label(account, keys.MACHINE))
+    name, warnings = f"ServiceAccount {machine.namespace}/{machine.account}", []
+    if is_foreign or await _has_pods(cluster, machine):
+        warnings.append(
+            f"Warning: the Pods of {name} gain the machine's right to create tokens for that account. Such a"
+            " token outlasts its Pod, and can renew itself. Give the machine an account of its own with"
+            " `peerd machine add --service-account`"
+        )
+    if is_foreign:
+        warnings.append(
+            f"Warning: {name} was not made for a machine. The machine gets its rights at the API server, and"
+            " `peerd machine remove` will not revoke its tokens"
+        )
+    return warnings
+
+
+async def _has_pods(cluster: Cluster, machine: Machine) -> bool:
+    """Return whether Pods run under the machine's account; False if the operator may not list them."""
+    selector = f"spec.serviceAccountName={machine.account}"
+    try:
+        return bool(await cluster.client.list(resources.POD, machine.namespace, fields=selector))
+    except ApiError as error:
+        if error.status != FORBIDDEN:
+            raise
+        return False
 
 
 async def token_audiences(cluster: Cluster, istio: Istio, machine: Machine) -> tuple[str, ...]:

@@ -101,7 +101,7 @@ async def generate(cluster: Cluster, machine: Machine) -> tuple[list[Tree], list
     They hold only objects that are the machine's alone, because whoever applies or deletes them replaces or
     deletes each object whole.
     """
-    _, objects = await plan(cluster, machine)
+    plane, objects = await plan(cluster, machine)
     kubectl, namespace = f"kubectl {cluster.option}", machine.namespace
     notes = ["These objects need a label on their Namespace. Add it where you keep the Namespace, or run:"]
     if await cluster.client.get(NAMESPACE, "", namespace) is None:
@@ -113,6 +113,8 @@ async def generate(cluster: Cluster, machine: Machine) -> tuple[list[Tree], list
     if machine.account == "default" or (account and label(account, keys.MACHINE) != machine.name):
         shared.add(SERVICE_ACCOUNT)
         notes.append(f"ServiceAccount {namespace}/{machine.account} is left out: it is not this machine's.")
+    if plane.istio is not None:
+        notes += await istiod.account_warnings(cluster, machine)
     own = [(kind, tree) for kind, tree in objects if kind not in shared]
     return [{"apiVersion": kind.api_version, "kind": kind.kind, **tree} for kind, tree in own], notes
 
@@ -127,6 +129,8 @@ async def add(
     check_folder(folder, machine)
     plane, objects = await plan(cluster, machine)
     control_plane = control_plane or await _find_entrance(cluster, plane, say)
+    for warning in await istiod.account_warnings(cluster, machine) if plane.istio else ():
+        say(warning)
     for resource, tree in objects:
         say(f"{resource.kind} {key_of(tree)} {await _write(cluster, resource, tree)}")
     # The machine may have lost its ports, or the cluster may have had another mode.
@@ -162,6 +166,8 @@ async def renew(
             raise NotDoneError(
                 f"{machine}: no RoleBinding lets it renew its own token; run `peerd machine add` again"
             )
+        for warning in await istiod.account_warnings(cluster, machine):
+            say(warning)
     control_plane = control_plane or await _find_entrance(cluster, plane, say)
     await _write_folder(cluster, plane, machine, folder, say, address=control_plane)
     say(f"{folder} has a new token, which is valid for {TOKEN_SECONDS // 3600} hours; copy it to the machine")
@@ -305,12 +311,6 @@ async def _read_roots(cluster: Cluster, namespace: str, name: str, key: str) -> 
 async def _access_to_istiod(
     cluster: Cluster, istio: Istio, machine: Machine, say: Callable[[str], None]
 ) -> IstiodAccess:
-    account = await cluster.client.get(SERVICE_ACCOUNT, machine.namespace, machine.account)
-    if account is not None and not label(account, keys.MACHINE):
-        say(
-            f"Warning: ServiceAccount {key_of(account)} was not made for a machine. The machine gets its"
-            " rights at the API server, and `peerd machine remove` will not revoke its tokens"
-        )
     if not await istiod.is_discovered(cluster, istio, "default", {}):
         say(
             "Warning: istiod's discoverySelectors hide kubernetes.default.svc, where the machine renews its"
