@@ -18,6 +18,7 @@ from peerd.model.mirror import (
     MirrorPod,
     MirrorService,
     MirrorSlice,
+    MirrorWaypoint,
     node_name,
     unused_address,
 )
@@ -70,6 +71,8 @@ def _body(namespace: str, name: str, record: Mirrored) -> _Tree:  # noqa: PLR091
             return _slice(namespace, record)
         case MirrorGateway():
             return _gateway(record)
+        case MirrorWaypoint():
+            return _waypoint(record)
 
 
 def _service(name: str, service: MirrorService) -> _Tree:
@@ -101,6 +104,7 @@ def _pod(pod: MirrorPod) -> _Tree:
     locality = pod.locality.path
     labels = dict(pod.labels) | ({"topology.istio.io/locality": locality} if locality.strip("/") else {})
     labels |= {_MEMBER: pod.service} if pod.service else {}
+    labels |= {keys.USE_WAYPOINT: "none"} if pod.has_node else {}  # a mirrored waypoint is not for peers
     return {
         "metadata": {"labels": labels, "annotations": annotations},
         "spec": {
@@ -151,10 +155,7 @@ def _gateway(gateway: MirrorGateway) -> _Tree:
 
     For ztunnels, istiod reads the addresses in the status. For Envoys, it reads those in the spec.
     """
-    addresses = [
-        {"type": "Hostname" if parse_ip(address) is None else "IPAddress", "value": address}
-        for address in gateway.addresses
-    ]
+    addresses = list(map(_address, gateway.addresses))
     listener = {"name": "mesh", "port": gateway.port, "protocol": "HBONE", "tls": {"mode": "Terminate"}}
     labels = {keys.NETWORK: gateway.network}
     if gateway.callers == SIDECARS:
@@ -172,3 +173,19 @@ def _gateway(gateway: MirrorGateway) -> _Tree:
     }
     tree["status" if gateway.callers == ZTUNNELS else "spec"]["addresses"] = addresses
     return tree
+
+
+def _waypoint(waypoint: MirrorWaypoint) -> _Tree:
+    """Return the fields of a Gateway that only workloads can use as their waypoint."""
+    allowed = {"namespaces": {"from": "All" if waypoint.is_shared else "Same"}}
+    listener = {"name": "mesh", "port": 15008, "protocol": "HBONE", "allowedRoutes": allowed}
+    return {
+        "metadata": {"labels": {keys.WAYPOINT_FOR: "workload"}},
+        "spec": {"gatewayClassName": "istio-waypoint", "listeners": [listener]},
+        "status": {"addresses": [_address(waypoint.address)]},
+    }
+
+
+def _address(text: str) -> _Tree:
+    """Return one address of a Gateway."""
+    return {"type": "Hostname" if parse_ip(text) is None else "IPAddress", "value": text}

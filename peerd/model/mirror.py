@@ -165,6 +165,13 @@ class MirrorGateway(Record, frozen=True):
     unused_listeners: int = 0  # only istiod's common multiple counts them (WEIGHT_FACTOR)
 
 
+class MirrorWaypoint(Record, frozen=True):
+    """One of our own waypoints, for istiod's copies of our WorkloadEntries."""
+
+    address: str
+    is_shared: bool  # other namespaces may use it
+
+
 class PortOverride(Record, frozen=True):
     """Whether all istiods make Envoys dial port 15008 of a gateway, whatever port it lists."""
 
@@ -175,5 +182,12 @@ class PortOverride(Record, frozen=True):
 ZTUNNELS, ENVOYS, SIDECARS = "ztunnels", "envoys", "sidecars"
 
 Mirrored = (
-    MirrorConfig | MirrorNamespace | MirrorNode | MirrorService | MirrorPod | MirrorSlice | MirrorGateway
+    MirrorConfig
+    | MirrorNamespace
+    | MirrorNode
+    | MirrorService
+    | MirrorPod
+    | MirrorSlice
+    | MirrorGateway
+    | MirrorWaypoint
 )

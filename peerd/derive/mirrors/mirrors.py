@@ -10,6 +10,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.addressable_pods import AddressablePods
+from peerd.derive.mirrors.entry_waypoints import EntryWaypoints
 from peerd.derive.mirrors.gateway_entries import entry_selector, gateway_entries, missing_entries
 from peerd.derive.mirrors.identities import IdentityMirror
 from peerd.derive.mirrors.networks import MirrorNetworks
@@ -24,6 +25,8 @@ from peerd.model.address import Locality, Workload
 from peerd.model.generated import istiod_versions
 from peerd.model.keys import NETWORK
 from peerd.model.mirror import (
+    LOCAL,
+    WEIGHTED,
     MirrorConfig,
     Mirrored,
     MirrorKey,
@@ -33,6 +36,7 @@ from peerd.model.mirror import (
     MirrorUse,
     node_name,
 )
+from peerd.model.private_networks import PrivateNetwork
 
 _Objects = dict[MirrorKey, Mirrored]
 
@@ -84,9 +88,11 @@ class MirrorContents:
         addressable = AddressablePods(engine, given, mirrored_assignments, same_network_pods)
         same_network = SameNetworkPods(engine, given, mirrored_assignments, addressable.table, subsets)
         identities = IdentityMirror(engine, assignments, networks.mirrors)
-        of_ztunnels = engine.union(
-            "networks of all mirrors", networks.of_ztunnels, identities.network, *(to.network for to in own)
-        )
+        # istiod keeps our own mirrors when they are empty, and still copies each WorkloadEntry for them.
+        kept = engine.derive_many("own mirrors that istiod keeps", given.inputs.taken, self._kept_networks)
+        of_own = identities.network, *(to.network for to in own), kept
+        of_ztunnels = engine.union("networks of all mirrors", networks.of_ztunnels, *of_own)
+        waypoints = EntryWaypoints(engine, given, of_ztunnels)
         self.weighted_pods = same_network.weighted
         objects: tuple[Collection[MirrorKey, Any], ...] = (
             groups,
@@ -97,8 +103,11 @@ class MirrorContents:
             identities.objects,
             *(table for mirror in own for table in mirror.objects),
             networks.gateways,
+            waypoints.objects,
         )
-        namespaces = engine.aggregate("namespaces in mirrors", objects, self._namespace_of)
+        namespaces = engine.aggregate(
+            "namespaces in mirrors", (*objects, waypoints.users), self._namespace_of
+        )
         localities = engine.aggregate("localities in mirrors", objects, _locality_of)
         self.tables: list[Collection[MirrorKey, Any]] = [
             engine.derive_many("system namespaces of mirrors", of_ztunnels, self._system_namespace),
@@ -112,6 +121,11 @@ class MirrorContents:
         )
         missing = engine.derive_many("peers without such entries", assignments, missing_entries)
         self.diagnostics = missing, networks.diagnostics, addressable.diagnostics, identities.diagnostics
+
+    def _kept_networks(self, ctx: Context, _key: str, taken: dict[str, bool]) -> dict[str, str]:
+        """Return a network for each of our own mirrors that istiod has taken."""
+        networks = {WEIGHTED: self._mesh.of(ctx).network, LOCAL: f"{PrivateNetwork.LOCAL}gateway"}
+        return {cluster: network for cluster, network in networks.items() if cluster in taken}
 
     def _objects(self, ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment) -> _Objects:
         """Return one Service of a peer's mirror and, for a peer behind a gateway, its placeholder Pods."""
