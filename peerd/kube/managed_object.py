@@ -23,7 +23,7 @@ import msgspec
 from peerd.kube.drift import drift, removal_patch
 from peerd.kube.objects import LiveObject, Ref, live_object
 from peerd.kube.resources import DEPLOYMENT
-from peerd.kube.turns import USUAL_TURN
+from peerd.kube.turns import USUAL_TURN, Urgency
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL
 from peerd.model.record import Record
@@ -183,6 +183,15 @@ class ManagedObject:
     @property
     def is_synced(self) -> bool:
         return self.manifest is not None and self._synced == self.manifest
+
+    @property
+    def is_immediate(self) -> bool:
+        return self.turn.urgency is Urgency.IMMEDIATE
+
+    @property
+    def is_paced(self) -> bool:
+        """Whether the object's rate limit applies. It always does while another program undoes our writes."""
+        return bool(self.edits) or not self.turn.removes
 
     def decode(self, manifest: bytes, live: Mapping[str, Any] | None) -> dict[str, Any]:
         """Decode *manifest* into the form in which the writer applies it to the object *live*.

@@ -13,9 +13,10 @@ _Item = TypeVar("_Item", bound=Hashable)
 class Urgency(IntEnum):
     """How much harm a write does by waiting. Lower values are written first."""
 
-    HARMFUL = 0  # calls reach a closed name or a dead endpoint
-    USUAL = 1
-    REPORT = 2  # no call depends on it
+    IMMEDIATE = 0  # calls reach a local Pod that has stopped. The first attempt passes all limits
+    HARMFUL = 1  # calls reach a closed name or a dead endpoint
+    USUAL = 2
+    REPORT = 3  # no call depends on it
 
 
 class Turn(Record, frozen=True):
@@ -23,11 +24,15 @@ class Turn(Record, frozen=True):
 
     Objects of a namespace that have a topic in common depend on each other. Among them, writes come before
     deletions, in the `order` that `Writer.ensure` was given. An object lends its turn to those before it.
+
+    A write that `removes` an endpoint passes its object's rate limit. It cannot repeat without a write that
+    adds the endpoint again, and that one is limited.
     """
 
     urgency: Urgency = Urgency.USUAL
     peer: str = ""
     topics: tuple[Hashable, ...] = ("",)
+    removes: bool = False
 
 
 USUAL_TURN = Turn()

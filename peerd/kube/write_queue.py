@@ -10,8 +10,8 @@ from peerd.kube.objects import Ref, SortKey
 from peerd.kube.turns import Turns, Urgency
 from peerd.model.record import Record
 
-Lane = tuple[str, bool, int]
-"""A group of writes: the resource's plural name, whether they are retries, and how many may run at once."""
+Lane = tuple[str, bool, int, bool]
+"""A group of writes: their plural, whether they are retries, how many may run at once, whether immediate."""
 
 _LANE_WRITES = {False: 32, True: 8}
 """How many concurrent writes a lane allows: for first attempts (False), and for retries (True)."""
@@ -101,9 +101,18 @@ class WriteQueue:
                 del self._checks[item]
                 yield item
 
-    def pop(self) -> ManagedObject | None:
-        """Return the first object that is due and whose lane has room. Call `done` after writing it."""
-        line = min(filter(self._has_room, self._lines), key=lambda line: line[0], default=None)
+    def pop(self, *, is_paused: bool = False, is_limited: bool = False) -> ManagedObject | None:
+        """Return the first object that is due and whose lane has room. Call `done` after writing it.
+
+        Only immediate writes pass a pause, and only their first attempts pass the rate limit.
+        """
+
+        def may_begin(line: _Line) -> bool:
+            _, is_retry, _, is_immediate = line[1]
+            must_wait = is_limited and is_retry if is_immediate else is_limited or is_paused
+            return not must_wait and self._has_room(line)
+
+        line = min(filter(may_begin, self._lines), key=lambda line: line[0], default=None)
         if line is None:
             return None
         turns = self._lines[line] = self._lines.pop(line)
@@ -174,7 +183,7 @@ def _place(item: ManagedObject) -> _Place:
     """First attempts come before retries, and nothing waits for a retry. Deletions go in reverse `order`."""
     is_retry, deletes = item.failures > 0, item.manifest is None
     room = _LANE_REPORTS if item.turn.urgency is Urgency.REPORT else _LANE_WRITES
-    lane = item.ref.resource.plural, is_retry, room[is_retry]
+    lane = item.ref.resource.plural, is_retry, room[is_retry], item.is_immediate
     urgency = item.turn.urgency if item.failures < _PATIENCE else len(Urgency)
     topics = () if is_retry else dict.fromkeys((item.ref.namespace, topic) for topic in item.turn.topics)
     step = deletes, -item.order if deletes else item.order

@@ -11,7 +11,8 @@ writer:
 - reverts and reports edits by others, but does not touch an object that someone else created; what another
   replica wrote is no edit
 - retries a failed write and waits longer each time; a slow or failed write delays no other object
-- limits writes per second, in total (`KUBE_WRITES`) and for each object (`OBJECT_WRITES`)
+- limits writes per second, in total (`KUBE_WRITES`) and for each object (`OBJECT_WRITES`); turns.py has
+  the exceptions for writes that take an endpoint away
 
 See managed_object.py for the states of one object, write_queue.py for the order of writes, and pace.py for
 the limits.
@@ -26,7 +27,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
-from peerd.kube.base import CONFLICT, NOT_FOUND, ApiError, ApiUnreachableError
+from peerd.kube.base import CONFLICT, NOT_FOUND, TOO_MANY_REQUESTS, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.drift import removal_patch, transitions, with_transition_times
 from peerd.kube.lease import AlwaysAllowed, Permit, while_held
@@ -46,6 +47,7 @@ OBJECT_WRITE_SECONDS = 10.0
 """Seconds between two writes of one object, once the object has used up its burst of OBJECT_WRITES writes."""
 
 _FAILURES_BEFORE_CLOSING = 2  # one failure may be an accident, and a deletion loses the object's status
+_IMMEDIATE_SECONDS = 0.5  # how long an immediate write waits for the running write of its object
 _HANDOVER_SECONDS = 5.0  # how long watches may still report writes of the previous holder of the permit
 # Kubernetes takes a status for a deleted Service as a new Service, and refuses that with 422.
 _SERVICE_IS_GONE = "is invalid: spec.ports: Required value"
@@ -85,6 +87,8 @@ class Writer:
         self._items: dict[Ref, ManagedObject] = {}
         self._alone_from = -math.inf  # changes that are seen earlier may come from another replica
         self._queue = WriteQueue()
+        self._running: dict[Ref, asyncio.Timeout] = {}  # the writes that an immediate one may interrupt
+        self._refused: dict[Ref, str] = {}
         self._overload = Overload(clock, source)
         self._limit = TokenBucket(KUBE_WRITES.value, 2 * KUBE_WRITES.value, clock.monotonic())
         self._object_limits: ObjectLimits[Ref] = ObjectLimits(1 / OBJECT_WRITE_SECONDS, OBJECT_WRITES.value)
@@ -116,6 +120,8 @@ class Writer:
             item.turn = turn
             self._queue.move(item)
         self._follow(item, item.request(encoded, order=order, exact=exact))
+        if item.is_immediate and (running := self._running.pop(ref, None)):
+            running.reschedule(asyncio.get_running_loop().time() + _IMMEDIATE_SECONDS)
 
     def close_if_refused(self, ref: Ref, patch: Mapping[str, Any] | None) -> None:
         """Say that a requested object must not stay as it is. None takes that back.
@@ -152,6 +158,10 @@ class Writer:
     def problems(self) -> dict[Ref, str]:
         """Return the reason for each refused write, and for each name that is already taken."""
         return self._notices.problems(self._items)
+
+    def refusals(self) -> Mapping[Ref, str]:
+        """Return why the last write of each object has failed, unless the API server was busy or away."""
+        return self._refused if self._permit.remaining() > 0 else {}
 
     @property
     def counts(self) -> Counter[tuple[str, str, str]]:
@@ -217,27 +227,28 @@ class Writer:
                 return queue.until_due(now)
             if self._permit.remaining() <= 0:
                 return None  # until `wake`
-            pause = self._overload.wait()
-            wait = max(pause, self._limit.wait(now))
-            if wait > 0:
-                if wait > pause:
-                    hit(KUBE_WRITES)
-                return wait
-            due = queue.pop()
+            pause, limit = self._overload.wait(), self._limit.wait(now)
+            due = queue.pop(is_paused=pause > 0, is_limited=limit > 0)
             if due is None:
-                return queue.until_due(now)
-            self._limit.take(now)
+                if limit > pause:
+                    hit(KUBE_WRITES)
+                return min(filter(None, (limit or pause, queue.until_due(now))), default=None)
+            if not limit:
+                self._limit.take(now)
             writes.add(asyncio.create_task(self._write(due)))
 
     # -- one object --------------------------------------------------------------------------------------
 
     async def _write(self, item: ManagedObject) -> None:
+        interruption = asyncio.timeout(None)
         try:
-            async with while_held(self._permit, KUBE_WRITE_S.value):
+            async with interruption, while_held(self._permit, KUBE_WRITE_S.value):
+                if not item.is_immediate:
+                    self._running[item.ref] = interruption
                 done = await self._reconcile(item)
         except TimeoutError:
-            if self._permit.remaining() <= 0:
-                self._enqueue(item)  # this replica lost the Lease; the new holder writes the object
+            if interruption.expired() or self._permit.remaining() <= 0:
+                self._enqueue(item)  # if this replica lost the Lease, the new holder writes the object
             else:
                 hit(KUBE_WRITE_S)
                 self._failed(item, TimeoutError(f"no answer within {KUBE_WRITE_S.value} s"))
@@ -248,6 +259,7 @@ class Writer:
             if done:
                 item.failures, item.problem = 0, ""
         finally:
+            self._running.pop(item.ref, None)
             self._queue.done(item.ref)
 
     async def _reconcile(self, item: ManagedObject) -> bool:
@@ -289,7 +301,7 @@ class Writer:
             return True
         desired = item.decode(manifest, tree)
         edits = item.edits  # copy now: a watch may report the write before its answer arrives
-        self._object_limits.take(ref, self._clock.monotonic())
+        self._count(item)
         if item.exact and tree is not None and (removal := removal_patch(tree, desired)):
             await self._requests.merge(ref, removal)
         if ref.subresource:
@@ -316,13 +328,13 @@ class Writer:
         ref, live = item.ref, item.live
         if live is not None and ref.subresource:
             # An empty apply removes the fields that peerd applied before. Fields of other managers stay.
-            self._object_limits.take(ref, self._clock.monotonic())
+            self._count(item)
             await self._requests.apply(ref, {"metadata": {"namespace": ref.namespace, "name": ref.name}})
         elif live is not None and live.generated and not live.terminating:
-            self._object_limits.take(ref, self._clock.monotonic())
+            self._count(item)
             await self._requests.delete(ref, live.uid)
         elif live is not None and live.generated and item.closing is not None:
-            self._object_limits.take(ref, self._clock.monotonic())
+            self._count(item)
             await self._requests.merge(ref, item.closing)  # a finalizer keeps the object
         self._follow(item, item.deleted())
         return True
@@ -339,6 +351,9 @@ class Writer:
             return
         if status in {NOT_FOUND, CONFLICT} and not ref.subresource:
             item.is_read = False  # the live state was outdated
+        is_busy = status == TOO_MANY_REQUESTS or isinstance(error, ApiUnreachableError)
+        if not is_busy and self._items.get(ref) is item:
+            self._refused[ref] = str(error)
         wait = max(self._overload.failed(ref, error), self._retry_wait(item))
         self._notices.failed(item, error, wait)
         self._enqueue(item, wait)
@@ -346,7 +361,7 @@ class Writer:
     def _retry_wait(self, item: ManagedObject) -> float:
         """Count a failure; return the seconds until the next attempt."""
         item.failures += 1
-        return retry_wait(item.failures - 1, self._random)
+        return retry_wait(0 if item.is_immediate else item.failures - 1, self._random)
 
     # -- bookkeeping -------------------------------------------------------------------------------------
 
@@ -357,6 +372,7 @@ class Writer:
             self._enqueue(item)
         elif step is WriterStep.DONE:
             self._queue.remove(item)
+            self._refused.pop(item.ref, None)
         elif step is WriterStep.FORGET:
             self._forget(item)
         elif step is WriterStep.CHECK_LATER and item.check_at is not None:
@@ -367,10 +383,14 @@ class Writer:
         if self._items.get(item.ref) is not item:
             return  # it was forgotten during its write, and a newer request may have taken its place
         now = self._clock.monotonic()
-        pause = self._object_limits.wait(item.ref, now)
+        pause = self._object_limits.wait(item.ref, now) if item.is_paced else 0.0
         if pause > wait:
             hit(OBJECT_WRITES)
         self._queue.add(item, now, max(wait, pause))
+
+    def _count(self, item: ManagedObject) -> None:
+        if item.is_paced:
+            self._object_limits.take(item.ref, self._clock.monotonic())
 
     def _item(self, ref: Ref) -> ManagedObject:
         item = self._items.get(ref)
@@ -382,3 +402,4 @@ class Writer:
         self._queue.forget(item)
         if self._items.get(item.ref) is item:
             del self._items[item.ref]
+            self._refused.pop(item.ref, None)
