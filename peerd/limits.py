@@ -167,10 +167,11 @@ FIRST_STATUS_S = Limit("first_status_seconds", 60, "s",
     "This time is 0.2 s for each Service that waits or has appeared in the last minute, and at least 1 s.")
 KUBE_WRITES = Limit("kube_writes", 50, "writes/s",
     "Further writes wait.",
-    "Protects the API server from objects that change all the time. A burst may have twice as many writes.")
+    "Protects the API server from objects that change all the time. A burst may have twice as many writes."
+    " The entry of a stopped local Pod is deleted at once.")
 OBJECT_WRITES = Limit("object_writes", 5, "writes",
     "The object is written once every 10 s.",
-    "An object that changes fifty times in a row needs only a few writes.")
+    "An object that changes fifty times in a row needs only a few writes. Removing an endpoint never waits.")
 KUBE_WRITE_S = Limit("kube_write_seconds", 35, "s",
     "The write fails and is tried again.",
     "A webhook may take 30 s. A write ends earlier if this replica loses the Lease.")
@@ -407,7 +408,7 @@ MIRROR_WEIGHT = Limit("mirror_weight", 5_000, "Pods",
 LOCAL_WEIGHT_ENTRIES = Limit("local_weight_entries", 4_000, "entries",
     "The largest Services of the namespaces that need most are rounded, and report `WeightsAreRounded`.",
     "In mode addon, exact weights can need two WorkloadEntries for each local Pod. istiod computes each"
-    " for every peer, so above ten peers the limit falls in proportion.")
+    " for every peer, so above ten peers the limit falls in proportion. As many unused ones may stay.")
 MIRROR_PODS = Limit("mirror_pods", 50_000, "Pods",
     "The peer's largest services count as fewer Pods, and get fewer calls. A problem names the link.",
     "A peer only states how many Pods it has. That must not fill istiod's memory.")

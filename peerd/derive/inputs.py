@@ -47,6 +47,7 @@ from peerd.model.changes import (
     PeerChange,
     PortOverrideChange,
     ProbeChange,
+    RefusedWeightsChange,
     RenewalChange,
     RolloutChange,
     TakeoverChange,
@@ -85,7 +86,7 @@ _Put = tuple[Input[Any, Any], Any, Any]
 class Inputs:
     """The inputs of the graph. Pods are stored by uid, other objects by `<namespace>/<name>` or `<name>`."""
 
-    def __init__(self, engine: Engine, settings: Settings) -> None:
+    def __init__(self, engine: Engine, settings: Settings) -> None:  # noqa: PLR0915 (one for each input)
         self._settings = settings
         self._shapes: dict[PodShape, PodShape] = {}
         # Recently used shapes, each with the Pod fields that it was made from. The key is the `id` of the
@@ -129,7 +130,8 @@ class Inputs:
         self.istiod: Input[str, IstiodFlags] = engine.input("flags of istiod")
         self.istiod.common = True
         self.taken: Input[str, dict[str, bool]] = engine.input("mirrors that istiod has taken")
-        self.written_weights: Input[str, int] = engine.input("written weights of local Pods")
+        self.written_weights: Input[str, WrittenWeightChange] = engine.input("written weights of local Pods")
+        self.refused_weights: Input[str, RefusedWeightsChange] = engine.input("refused weights of local Pods")
         self.port_override: Input[str, PortOverride] = engine.input("port that Envoys dial")
         self.port_override.common = True
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
@@ -195,6 +197,7 @@ class Inputs:
         | PortOverrideChange
         | RenewalChange
         | WrittenWeightChange
+        | RefusedWeightsChange
         | RolloutChange,
     ) -> Iterator[_Put]:
         if isinstance(change, MirrorSyncChange):
@@ -202,7 +205,9 @@ class Inputs:
         elif isinstance(change, PortOverrideChange):
             yield self.port_override, ONLY, change.override
         elif isinstance(change, WrittenWeightChange):
-            yield self.written_weights, change.key, change.weight
+            yield self.written_weights, change.key, None if change.weight is None else change
+        elif isinstance(change, RefusedWeightsChange):
+            yield self.refused_weights, change.service, change if change.reason else None
         elif isinstance(change, RenewalChange):
             yield self.renewed, change.pin, change.issuers
         elif isinstance(change, RolloutChange):

@@ -111,11 +111,21 @@ class MirrorSyncChange(Record, frozen=True):
 class WrittenWeightChange(Record, frozen=True):
     """The API server has this weight for a local Pod's WorkloadEntry. None: the object is gone.
 
-    A hidden ServiceEntry, which may select such entries, has the weight 0.
+    A hidden ServiceEntry, which may select such entries, has the weight 0. So has a spare entry.
     """
 
     key: str  # `<Kind>/<namespace>/<name>`
     weight: int | None
+    pod: tuple[str, str] = ("", "")  # the name and uid of the Pod that owns the entry
+    address: str = ""
+
+
+class RefusedWeightsChange(Record, frozen=True):
+    """The API server refuses the WorkloadEntries of a Service's local Pods. An empty `reason` ends that."""
+
+    service: str  # `<namespace>/<name>`
+    reason: str = ""
+    is_retrying: bool = False
 
 
 class TrustChange(Record, frozen=True):
@@ -154,6 +164,7 @@ Change = (
     | MirrorSyncChange
     | PortOverrideChange
     | WrittenWeightChange
+    | RefusedWeightsChange
     | TrustChange
     | RenewalChange
     | RolloutChange

@@ -183,7 +183,7 @@ class WeightedPod(Record, frozen=True):
 
     name: str
     uid: str
-    service: str  # `<namespace>/<name>`
+    service: str  # `<namespace>/<name>`. Empty in a spare entry, which nothing selects
 
 
 class GeneratedWorkloadEntry(Record, frozen=True):

@@ -22,6 +22,7 @@ from peerd.publish.cluster_allocations import ClusterAllocations
 from peerd.publish.generated_manifests import recorded_takeover, written_weight
 from peerd.publish.generated_objects import GeneratedObjects
 from peerd.publish.host_owners import HostOwners
+from peerd.publish.refused_weights import RefusedWeights
 
 log = structlog.get_logger("peerd.generated")
 
@@ -59,6 +60,7 @@ class GeneratedEntries(Allocator):
         self._emit = emit
         self._objects = GeneratedObjects(writer, has_istiod=has_istiod)
         self._clock = clock
+        self._refused_weights = RefusedWeights()
         self._open_since: dict[str, float] = {}
         self._clusters: dict[str, str] = {}  # by the key of their link
         self._logged_no_imports = False  # whether we logged why no ServiceImports are written
@@ -154,9 +156,20 @@ class GeneratedEntries(Allocator):
         """
         self._objects.start(unknown, unsynced)
         now = self._clock.monotonic()
-        self._objects.order_second_entries(now)
+        self._objects.write_postponed(now)
+        self._follow_refusals(now)
         self._open_since = {key: self._open_since.get(key, now) for key in self._objects.left_open}
         self._allocations.allocate()  # this replica may have acquired the Lease meanwhile
+
+    def _follow_refusals(self, now: float) -> None:
+        """Tell derivation which Services cannot get the entries for their weights."""
+        reasons = {
+            service: reason
+            for ref, reason in self._writer.refusals().items()
+            if (service := self._objects.weighted_service(str(ref)))
+        }
+        if changes := list(self._refused_weights.follow(reasons, now)):
+            self._emit(changes)
 
     def allow_imports(self, allowed: bool) -> None:  # noqa: FBT001 (the only argument)
         """Record whether the API server has the kind ServiceImport. Call it periodically."""

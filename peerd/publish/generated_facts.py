@@ -3,7 +3,8 @@
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
-from peerd.model.generated import DETOUR_PREFIX, GeneratedServiceEntry
+from peerd.kube.turns import Turn, Urgency
+from peerd.model.generated import DETOUR_PREFIX, LOCAL_WEIGHT_PREFIX, GeneratedServiceEntry
 from peerd.model.keys import (
     ENTRY_CLUSTER,
     ENTRY_CLUSTERS,
@@ -80,6 +81,23 @@ def facts_of(tree: Mapping[str, Any]) -> Facts:
         selector=tuple(sorted(selector.items())),
         created=tree["metadata"].get("creationTimestamp") or "",
     )
+
+
+def turn_of(key: str, live: Facts | None, wanted: Facts | None, peer: str, *, is_leftover: bool) -> Turn:
+    """Return the place of a write among those that wait. A leftover leads calls only where a mirror does."""
+    is_endpoint, is_local = key.startswith("WorkloadEntry/"), f"/{LOCAL_WEIGHT_PREFIX}" in key
+    if is_local and wanted is None:
+        return Turn(Urgency.IMMEDIATE, topics=(), removes=True)
+    topics = () if wanted is None else wanted.topics
+    if live is None or not (is_endpoint or key.startswith("ServiceEntry/")):
+        return Turn(Urgency.USUAL, peer, topics)
+    is_harmful = not is_leftover and (wanted is None or live.is_harmful(wanted))
+    removes = is_endpoint and (wanted is None or set(wanted.labels) < set(live.labels))
+    if is_local or (is_endpoint and not is_harmful and topics == live.topics):
+        topics = ()  # no deletion needs to wait for the new weight of another endpoint
+    elif topics != live.topics:
+        topics += live.topics
+    return Turn(Urgency.HARMFUL if is_harmful else Urgency.USUAL, peer or live.cluster, topics, removes)
 
 
 def keep(spec: dict[str, Any], live: Facts) -> None:

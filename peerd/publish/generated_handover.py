@@ -13,7 +13,13 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
 from peerd.derive.names.generated_names import detour_name
-from peerd.model.generated import DETOUR_PREFIX, SECOND_PREFIX, Generated, GeneratedWorkloadEntry
+from peerd.model.generated import (
+    DETOUR_PREFIX,
+    LOCAL_WEIGHT_PREFIX,
+    SECOND_PREFIX,
+    Generated,
+    GeneratedWorkloadEntry,
+)
 from peerd.model.keys import AUTO_ALLOCATE, ENTRY_LABEL
 from peerd.model.mirror import IDENTITIES, NO_PORT, Mirrored, MirrorKey, MirrorSlice
 from peerd.model.private_networks import is_private_network
@@ -55,7 +61,7 @@ class Handover:
 
     def inherit(self, key: str) -> None:
         """Hold an object that another process wrote, if mirrors may replace it."""
-        if f"/{SECOND_PREFIX}" in key:
+        if f"/{SECOND_PREFIX}" in key or f"/{LOCAL_WEIGHT_PREFIX}" in key:
             return
         if self.untaken is not None and (key.startswith(_ENDPOINT) or self.only_selects(key)):
             self.held.add(key)

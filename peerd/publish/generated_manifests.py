@@ -112,8 +112,12 @@ def written_weight(key: str, tree: Mapping[str, Any] | None) -> WrittenWeightCha
     """Return what derivation must know of a generated object, if the weights of local Pods depend on it."""
     if not key.rpartition("/")[2].startswith((LOCAL_WEIGHT_PREFIX, f"{GENERATED_PREFIX}.{LOCAL}.")):
         return None
-    weight = None if tree is None else (tree.get("spec") or {}).get("weight", 0)
-    return WrittenWeightChange(key, weight if isinstance(weight, int) and weight >= 0 else None)
+    spec = (tree or {}).get("spec") or {}
+    if tree is None or not isinstance(weight := spec.get("weight", 0), int) or weight < 0:
+        return WrittenWeightChange(key, None)
+    owner = (tree["metadata"].get("ownerReferences") or [{}])[0]
+    pod = owner.get("name", ""), owner.get("uid", "")
+    return WrittenWeightChange(key, weight, pod, spec.get("address", ""))
 
 
 def _service_entry(entry: GeneratedServiceEntry, takeover: Takeover | None, clusters: str) -> dict[str, Any]:

@@ -22,8 +22,8 @@ import msgspec
 from peerd.derive.commit import Commit
 from peerd.derive.names.generated_names import detour_name, private_selector
 from peerd.kube.objects import LiveObject, Ref
-from peerd.kube.resources import GATEWAY, SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
-from peerd.kube.turns import Turn, Urgency
+from peerd.kube.resources import GATEWAY, SERVICE_ENTRY, SERVICE_IMPORT
+from peerd.kube.turns import Turn
 from peerd.kube.writer import Writer
 from peerd.limits import GENERATED_BYTES, hit
 from peerd.model.changes import GeneratedChange
@@ -40,7 +40,7 @@ from peerd.model.generated import (
 )
 from peerd.model.problems.process import ProcessProblem
 from peerd.publish.entry_addresses import EntryAddresses
-from peerd.publish.generated_facts import Facts, facts_of, keep
+from peerd.publish.generated_facts import Facts, facts_of, keep, turn_of
 from peerd.publish.generated_handover import Handover
 from peerd.publish.generated_manifests import (
     RESOURCES,
@@ -53,6 +53,7 @@ from peerd.publish.generated_manifests import (
 from peerd.publish.generated_quota import Quota
 from peerd.publish.second_entries import SecondEntries
 from peerd.publish.service_conditions import list_clusters
+from peerd.publish.spare_entries import SpareEntries
 
 _WITH_STATUS = (SERVICE_IMPORT, GATEWAY)
 _WITHOUT_PORTS = {"spec": {"ports": None}}
@@ -85,6 +86,7 @@ class GeneratedObjects:
         self._addresses = EntryAddresses()
         self._handover = Handover(self._wanted, self._live)
         self._second = SecondEntries(self._wanted, self._live)
+        self._spares = SpareEntries(self._wanted, self._live)
         self._has_news = False  # for the handover
 
     # -- what is wanted ----------------------------------------------------------------------------------
@@ -111,6 +113,7 @@ class GeneratedObjects:
             if isinstance(generated, GeneratedServiceEntry):
                 self._service_entries.setdefault(generated.service, set()).add(key)
                 self._detours[_detour_key(generated)] = generated
+            self._spares.follow(key)
         for key, generated in changed.items():
             self._request(key)
             if self._silent and isinstance(generated, GeneratedServiceEntry) and not generated.ports:
@@ -207,6 +210,7 @@ class GeneratedObjects:
                     meta.get("uid", ""), meta.get("resourceVersion", ""), change.object, applied=True
                 )
             self._writer.observe(ref, live)
+            self._spares.follow(key)
             if key in self._with_status or ref.resource in _WITH_STATUS:
                 self._writer.observe(_status(ref), live)
             if ref.resource in _WITH_STATUS:
@@ -240,15 +244,20 @@ class GeneratedObjects:
             for key in keys:
                 self._request(key)
 
-    def order_second_entries(self, now: float) -> None:
-        """Write or delete the second ServiceEntries whose time has come. Call this every second or so."""
-        for key in self._second.due(now):
+    def write_postponed(self, now: float) -> None:
+        """Request the second ServiceEntries and spare entries that had to wait. Call this every second."""
+        for key in (*self._second.due(now), *self._spares.due()):
             self._request(key)
 
     # -- for others --------------------------------------------------------------------------------------
 
     def is_wanted(self, key: str) -> bool:
         return key in self._wanted
+
+    def weighted_service(self, key: str) -> str:
+        """Return the Service in which a wanted entry gives a local Pod its weight, or ""."""
+        entry = self._wanted.get(key)
+        return entry.pod.service if isinstance(entry, GeneratedWorkloadEntry) and entry.pod else ""
 
     def local_services(self, keys: Collection[str]) -> dict[str, str]:
         """Return the local Services whose calls depend on objects of *keys*, each with one of these keys."""
@@ -258,8 +267,8 @@ class GeneratedObjects:
             record = self._detours.get(key) or self._wanted.get(key) or self._live.get(key)
             if isinstance(record, GeneratedServiceEntry):
                 found.append((record, key))
-            elif isinstance(record, GeneratedWorkloadEntry) and record.pod:
-                weighted[record.pod.service] = key
+            elif service := self.weighted_service(key):
+                weighted[service] = key
             elif isinstance(record, GeneratedWorkloadEntry | Facts):
                 for label in record.labels:
                     labelled.setdefault((ref_of(key).namespace, label), set()).add(key)
@@ -293,16 +302,18 @@ class GeneratedObjects:
             self._request(key)
 
     def _request(self, key: str) -> None:
-        if self._started and key not in self._handover.held:
+        if self._started and key not in self._handover.held and not self._spares.must_wait(key):
             self._ensure(key)
             self._check_open(key)
 
     def _check_open(self, key: str) -> None:
         """Check whether a name that must close is still open.
 
-        A name must close even if the API server refuses one kind of write.
+        A name must close, and a spare entry must leave it, even if the API server refuses one kind of write.
         """
         ref, live, wanted = ref_of(key), self._live.get(key), self._wanted.get(key)
+        if ref.name.startswith(LOCAL_WEIGHT_PREFIX):
+            self._writer.close_if_refused(ref, self._spares.closing_patch(key))
         if ref.resource is not SERVICE_ENTRY or not self._has_istiod or not self._started:
             return
         self.left_open.pop(key, None)
@@ -368,14 +379,9 @@ class GeneratedObjects:
         return () if name is None else name.clusters
 
     def _turn(self, key: str, wanted: Facts | None) -> Turn:
-        live, peer = self._live.get(key), self._quota.cluster_of(key)
-        topics = () if wanted is None else wanted.topics
-        if live is None or ref_of(key).resource not in (SERVICE_ENTRY, WORKLOAD_ENTRY):
-            return Turn(Urgency.USUAL, peer, topics)
-        is_leftover = key not in self._ever_wanted and self._handover.is_harmless(key)
-        is_harmful = not is_leftover and (wanted is None or live.is_harmful(wanted))
-        urgency = Urgency.HARMFUL if is_harmful else Urgency.USUAL
-        return Turn(urgency, peer or live.cluster, topics if topics == live.topics else topics + live.topics)
+        live = self._live.get(key)
+        is_leftover = live is not None and key not in self._ever_wanted and self._handover.is_harmless(key)
+        return turn_of(key, live, wanted, self._quota.cluster_of(key), is_leftover=is_leftover)
 
     def _has_closed_name(self, service: str) -> bool:
         """Return whether any name of a service is closed.

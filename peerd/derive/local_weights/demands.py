@@ -4,6 +4,7 @@ Only the annotation `weights` and the numbers of Pods count. So a fault or a dra
 """
 
 from collections.abc import Iterator, Sequence
+from heapq import nsmallest
 
 from msgspec.structs import replace
 
@@ -12,7 +13,7 @@ from peerd.derive.global_entries.service_entries import EntrySelector
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.derive.local_weights.entries import Demand, LocalPod, Selector, entry_labels
+from peerd.derive.local_weights.entries import Demand, LocalPod, Selector, entry_key, entry_labels
 from peerd.derive.local_weights.pod_weight import WeightedPeer, pod_weight
 from peerd.derive.routing.assignment import NameFacts
 from peerd.derive.routing.steering_policies import SteeringPolicy
@@ -22,6 +23,7 @@ from peerd.model.address import Mode, WorkloadStatus
 from peerd.model.federation import count_healthy
 
 _MOST_VERSIONS = 3
+_SAMPLE = 8  # Pods. If all entries counted, each written one would derive the demand again
 
 
 class Demands:
@@ -73,16 +75,18 @@ class Demands:
         weights, imports = dict(policy.steering.weights), self._given.global_services.imports_of(ctx, key)
         weighted = [to for to in imports if weights.get(to.origin.cluster)]
         peers = (WeightedPeer(weights[to.origin.cluster], _least(name, to, imports)) for to in weighted)
-        weight = pod_weight(count_healthy(name.local_endpoints), weights.get(name.cluster, 0), tuple(peers))
-        if weight > 1 and name.subsets:  # a peer's weight is divided among its versions
-            weight *= min(len(name.subsets), _MOST_VERSIONS)
+        host, endpoints = key.partition("/")[2], ctx.find(self._endpoints, info.key)
+        pods = [LocalPod(pod, to) for to in endpoints if (pod := ctx.get(self._given.inputs.pods, to.uid))]
+        versions = min(len(name.subsets), _MOST_VERSIONS) or 1  # a peer's weight is divided among them
+        written = {weight // versions for weight in self._written(ctx, info, host, pods)} - {0, 1}
+        ready = count_healthy(name.local_endpoints)
+        if (weight := pod_weight(ready, weights.get(name.cluster, 0), tuple(peers), written)) > 1:
+            weight *= versions
         # A global name can give ztunnels a peer on our network only if all its endpoints are entries.
         has_direct = any(to.is_direct for to in weighted)
         is_flat_name = name.is_mixed and not name.has_waypoint and has_direct
         if weight == 1 and not is_flat_name:
             return None
-        host, endpoints = key.partition("/")[2], ctx.find(self._endpoints, info.key)
-        pods = [LocalPod(pod, to) for to in endpoints if (pod := ctx.get(self._given.inputs.pods, to.uid))]
         # Sidecars need no route to call a peer on our network, or one with a bridge.
         for_envoys = ctx.same(self._called_by_envoys) or has_direct or any(to.bridged for to in weighted)
         # An ordinary name gets these entries in advance if it can, so another team's route changes nothing.
@@ -102,11 +106,19 @@ class Demands:
             demand = replace(demand, selectors=(self._selector_for_ztunnels(ctx, demand), *demand.selectors))
         return self._if_safe(ctx, name, demand, has_only_pods=len(pods) == len(endpoints))
 
+    def _written(self, ctx: Context, info: ServiceInfo, host: str, pods: Sequence[LocalPod]) -> Iterator[int]:
+        """Yield the weights that existing entries give to the oldest Pods, which have had time for one."""
+        for pod in nsmallest(_SAMPLE, pods, key=lambda pod: (pod.facts.created, pod.facts.name)):
+            for selector in Selector:
+                entry = ctx.get(self._given.inputs.written_weights, entry_key(info, host, pod, selector))
+                if entry and entry.weight:
+                    yield entry.weight + selector.weight_of_pod
+
     def _if_safe(self, ctx: Context, name: NameFacts, demand: Demand, *, has_only_pods: bool) -> Demand:
         """Return the demand without the entries that would not work, or would do more than add weight."""
         if not demand.selectors:
             return demand
-        if not has_only_pods or not all(map(_is_plain_ambient, demand.pods)):
+        if not has_only_pods or not all(pod.is_plain_ambient for pod in demand.pods):
             return demand.refused("not all its endpoints here are its namespace's Pods in ambient mode")
         found = ((to, next(self._obstacles(ctx, name, demand, to), "")) for to in demand.selectors)
         obstacles = dict(found)
@@ -183,11 +195,6 @@ def _least(name: NameFacts, peer: Import, imports: Sequence[Import]) -> int:
     if name.hop is None:
         return len(peer.service.identities)
     return len({who for to in imports for who in to.service.identities}.union(name.hop.identities))
-
-
-def _is_plain_ambient(pod: LocalPod) -> bool:
-    """Return whether an entry with this Pod's address would stand for it alone, and be called like it."""
-    return pod.facts.captured and not (pod.facts.host_network or pod.workload.sidecar)
 
 
 def _can_share_ports(demand: Demand) -> bool:

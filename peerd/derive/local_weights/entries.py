@@ -30,6 +30,11 @@ class Selector(StrEnum):
     MIRROR = "mirror"  # its copy in a mirror, if the Service's selector would put the entry into others too
     SERVICE_ENTRY = "entry"  # the hidden one of an ordinary name for Envoys, or that of a global name
 
+    @property
+    def weight_of_pod(self) -> int:
+        """The weight that proxies give a Pod beside such an entry."""
+        return 0 if self is Selector.SERVICE_ENTRY else 1
+
 
 class LocalPod(NamedTuple):
     """A ready Pod, and its Workload with the ports of one Service."""
@@ -41,6 +46,11 @@ class LocalPod(NamedTuple):
     def target_ports(self) -> dict[int, int]:
         """The Pod's port for each port of the Service."""
         return {port.service_port: port.target_port for port in self.workload.services[0].ports}
+
+    @property
+    def is_plain_ambient(self) -> bool:
+        """Whether an entry with this Pod's address would stand for it alone, and be called like it."""
+        return self.facts.captured and not (self.facts.host_network or self.workload.sidecar)
 
 
 class Demand(Record, frozen=True):
@@ -70,28 +80,22 @@ class Demand(Record, frozen=True):
 def weight_entries(_ctx: Context, _key: str, demand: Demand) -> dict[str, GeneratedWorkloadEntry]:
     """Return all WorkloadEntries of one hostname's local Pods, by key."""
     return {
-        entry_key(demand, pod, selector): _entry(demand, pod, selector)
+        entry_key(demand.service, demand.host, pod, selector): _entry(demand, pod, selector)
         for selector in demand.selectors
         for pod in demand.pods
     }
 
 
-def entry_key(demand: Demand, pod: LocalPod, selector: Selector) -> str:
+def entry_key(info: ServiceInfo, host: str, pod: LocalPod, selector: Selector) -> str:
     """Return `WorkloadEntry/<namespace>/<name>`. A new Pod with an old name gets a new entry."""
-    service = demand.service.object
-    name = mirrored_name(service.name[:40], f"{demand.host} {selector} {pod.facts.name} {pod.facts.uid}")
+    service = info.object
+    name = mirrored_name(service.name[:40], f"{host} {selector} {pod.facts.name} {pod.facts.uid}")
     return f"WorkloadEntry/{service.namespace}/{LOCAL_WEIGHT_PREFIX}{name}"
 
 
 def entry_labels(demand: Demand, pod: LocalPod, selector: Selector) -> dict[str, str]:
     """Return the labels of an entry: those that select it, and the Pod's names for metrics."""
-    chosen = {
-        keys.WORKLOAD_NAME: pod.workload.workload_name[:63].rstrip(".-"),
-        "service.istio.io/canonical-name": pod.workload.canonical_name[:63].rstrip(".-"),
-        "service.istio.io/canonical-revision": pod.workload.canonical_revision,
-        keys.USE_WAYPOINT: "none",
-        keys.TUNNEL: "http",  # the entry names no network, so istiod cannot look up that it takes HBONE
-    }
+    chosen = _common_labels(pod)
     if selector is Selector.SERVICE_ENTRY:
         of_subsets = {key: value for key, value in pod.facts.shape.labels if key in demand.subset_keys}
         return of_subsets | chosen | dict(private_selector(demand.host))
@@ -113,26 +117,46 @@ def _of_mirror(demand: Demand) -> labels.Labels:
     return ((keys.ENTRY_LABEL, mirrored_name("weights", demand.host)),)
 
 
-def _entry(demand: Demand, pod: LocalPod, selector: Selector) -> GeneratedWorkloadEntry:
-    """Return one WorkloadEntry with a Pod's address, account and locality."""
-    workload, targets = pod.workload, pod.target_ports
-    names = _port_names(demand, selector)
+def spare_entry(key: str, pod: LocalPod, address: str) -> GeneratedWorkloadEntry:
+    """Return an entry with a Pod's *address*, account and locality, but without a hostname or weight."""
+    workload = pod.workload
     return GeneratedWorkloadEntry(
         namespace=workload.namespace,
-        name=entry_key(demand, pod, selector).rpartition("/")[2],
+        name=key.rpartition("/")[2],
         cluster=workload.cluster_id,
         gateway="",
         network="",  # with a name, ztunnels would get a copy of the entry for each mirror
-        labels=labels.freeze(entry_labels(demand, pod, selector)),
-        address=ip_text(
-            demand.service.service.ip_families.choose(tuple(sorted(workload.addresses, key=len)))
-        ),
-        weight=demand.weight if selector is Selector.SERVICE_ENTRY else demand.weight - 1,
+        labels=labels.freeze(_common_labels(pod)),
+        address=address,
+        weight=0,
         locality=_locality(pod),
         service_account=workload.service_account or "default",
-        ports=tuple(sorted({name: targets[n] for n, name in names.items() if name and n in targets}.items())),
-        pod=WeightedPod(pod.facts.name, pod.facts.uid, str(demand.service.object)),
+        pod=WeightedPod(pod.facts.name, pod.facts.uid, ""),
     )
+
+
+def _entry(demand: Demand, pod: LocalPod, selector: Selector) -> GeneratedWorkloadEntry:
+    """Return the WorkloadEntry that gives a Pod its weight, for one *selector*."""
+    info, targets, names = demand.service, pod.target_ports, _port_names(demand, selector)
+    address = info.service.ip_families.choose(tuple(sorted(pod.workload.addresses, key=len)))
+    return replace(
+        spare_entry(entry_key(info, demand.host, pod, selector), pod, ip_text(address)),
+        labels=labels.freeze(entry_labels(demand, pod, selector)),
+        weight=demand.weight - selector.weight_of_pod,
+        ports=tuple(sorted({name: targets[n] for n, name in names.items() if name and n in targets}.items())),
+        pod=WeightedPod(pod.facts.name, pod.facts.uid, str(info.object)),
+    )
+
+
+def _common_labels(pod: LocalPod) -> dict[str, str]:
+    """Return the labels that each entry of a Pod has."""
+    return {
+        keys.WORKLOAD_NAME: pod.workload.workload_name[:63].rstrip(".-"),
+        "service.istio.io/canonical-name": pod.workload.canonical_name[:63].rstrip(".-"),
+        "service.istio.io/canonical-revision": pod.workload.canonical_revision,
+        keys.USE_WAYPOINT: "none",
+        keys.TUNNEL: "http",  # the entry names no network, so istiod cannot look up that it takes HBONE
+    }
 
 
 def _port_names(demand: Demand, selector: Selector) -> dict[int, str]:

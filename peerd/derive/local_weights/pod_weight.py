@@ -1,5 +1,6 @@
 """Chooses the weight of each local Pod, so that whole weights give all clusters their shares."""
 
+from collections.abc import Collection
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -9,7 +10,7 @@ from peerd.limits import MIRROR_WEIGHT
 _HEAVIEST = 400  # beside one Pod, that gives 1 % to a peer with four service accounts
 _TOLERANCE = 0.05  # of each cluster's share
 _NEGLIGIBLE = 0.002  # of all calls. Such an error is not worth an entry for each Pod
-_MANY_PODS = 8
+_FEW_PODS = range(1, 33)  # with more Pods, rounding matters less
 
 
 class WeightedPeer(NamedTuple):
@@ -19,22 +20,37 @@ class WeightedPeer(NamedTuple):
     least: int
 
 
-@lru_cache(maxsize=1024)
-def pod_weight(pods: int, own: int, peers: tuple[WeightedPeer, ...]) -> int:
+def pod_weight(pods: int, own: int, peers: tuple[WeightedPeer, ...], written: Collection[int] = ()) -> int:
     """Return the weight for each of our *pods*, if the annotation gives this cluster the weight *own*.
 
-    It is the smallest that works. The peers' weights then stay small too, which matters if the entries go
-    while peerd is away. With many Pods, it also works for similar numbers, so a rollout does not change it.
+    A *written* weight stays while it works, if half or twice as many Pods would get it. So no step of a
+    rollout changes the entries of the other Pods.
     """
-    if not own or not peers or _error(pods, own, peers, _NEGLIGIBLE) <= 1:
+    if not own or not peers:
         return 1
-    fewest = 1 << (pods.bit_length() - 1)
-    counts = range(fewest, 2 * fewest) if pods >= _MANY_PODS else (pods,)
-    heaviest = max(1, min(_HEAVIEST, MIRROR_WEIGHT.value // counts[-1]))
-    for weight in range(2, heaviest + 1):
-        if all(_error(count * weight, own, peers) <= 1 for count in counts):
+    size = 1 << (pods.bit_length() - 1)
+    for weight in sorted(written, reverse=True):
+        is_usual = any(weight == _for_size(to, own, peers) for to in (size, size // 2, 2 * size) if to)
+        if is_usual and _error(pods * weight, own, peers, _NEGLIGIBLE) <= 1:
             return weight
-    return min((1, heaviest), key=lambda weight: _error(pods * weight, own, peers))
+    if _error(pods, own, peers, _NEGLIGIBLE) <= 1:
+        return 1
+    return min((1, _for_size(size, own, peers)), key=lambda weight: _error(pods * weight, own, peers))
+
+
+@lru_cache(maxsize=1024)
+def _for_size(size: int, own: int, peers: tuple[WeightedPeer, ...]) -> int:
+    """Return the smallest weight that works from *size* to twice as many Pods, if possible for any number.
+
+    The peers' weights then stay small too, which matters if the entries go while peerd is away.
+    """
+    similar = range(size, 2 * size)
+    heaviest = max(1, min(_HEAVIEST, MIRROR_WEIGHT.value // similar[-1]))
+    for counts in ((*_FEW_PODS, *similar), similar):
+        for weight in range(1, heaviest + 1):
+            if all(_error(count * weight, own, peers) <= 1 for count in counts):
+                return weight
+    return heaviest
 
 
 def _error(local: int, own: int, peers: tuple[WeightedPeer, ...], negligible: float = 0) -> float:

@@ -4,10 +4,13 @@ from collections import Counter
 from collections.abc import Sequence
 from math import ceil
 
-from peerd.derive.combined.given_names import GivenNames
+from msgspec.structs import replace
+
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local_weights.entries import Demand, Selector, entry_key, mirrored_service, weight_entries
+from peerd.derive.local_weights.spares import Spares
 from peerd.derive.names.generated_names import LOCAL, service_entry_name
 from peerd.derive.routing.assignment import LocalWeights
 from peerd.limits import LOCAL_WEIGHT_ENTRIES
@@ -24,7 +27,7 @@ class WeightedPods:
     mirror whose Services select entries.
     """
 
-    def __init__(self, engine: Engine, given: GivenNames, demands: Collection[str, Demand]) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads, demands: Collection[str, Demand]) -> None:
         self._inputs, self._mesh = given.inputs, given.mesh
         self._links = engine.aggregate(
             "links that copy entries", (given.gateways.remote,), lambda *_: [(ONLY, 1)]
@@ -32,24 +35,27 @@ class WeightedPods:
         costs = engine.derive("costs of local weights", demands, lambda _ctx, key, to: (_cost(to), key))
         every = engine.index("all costs of local weights", costs, lambda _key, _cost: (ONLY,))
         self._excess = engine.derive_many("local weights over the limit", every, self._over_limit)
-        granted = engine.derive("granted local weights", demands, self._within_limit, joined=(self._excess,))
-        self.entries = engine.derive_many("entries of local Pods", granted, weight_entries)
+        granted = engine.derive("granted local weights", demands, self._granted, joined=(self._excess,))
+        needed = engine.derive_many("needed entries of local Pods", granted, weight_entries)
+        self.entries = engine.union(
+            "entries of local Pods", needed, Spares(engine, given, needed, self._limit).table
+        )
         self.hidden_entries = engine.filter(
             "ordinary names with weights for Envoys",
             (granted,),
             lambda to: to.is_ordinary and Selector.SERVICE_ENTRY in to.selectors,
         )
         self.objects = engine.derive_many("Services that select local entries", granted, mirrored_service)
-        # istiod keeps the mirror when it is empty, and would complain for each entry if it had no network.
-        in_use = engine.union(
-            "mirror of local weights",
-            engine.distinct("mirror that local weights need", (self.objects,), lambda _: [WEIGHTED]),
-            engine.distinct("mirror that local weights had", (given.inputs.taken,), {WEIGHTED}.intersection),
-        )
+        in_use = engine.distinct("mirror of local weights", (self.objects,), lambda _: [WEIGHTED])
         self.network = engine.derive(
             "network of local weights", in_use, lambda ctx, *_: self._mesh.of(ctx).network
         )
         self.table = engine.derive("local weights", granted, self._in_effect)
+
+    def _limit(self, ctx: Context) -> int:
+        """Return how many entries this cluster may have in use."""
+        links = ctx.get(self._links, ONLY)
+        return LOCAL_WEIGHT_ENTRIES.value // (ceil(links.amount / _LINKS_PER_ENTRY) if links else 1)
 
     def _over_limit(self, ctx: Context, _key: str, costs: Sequence[tuple[int, str]]) -> dict[str, bool]:
         """Return the hostnames that do not fit: the largest of the namespaces that need most."""
@@ -58,8 +64,7 @@ class WeightedPods:
             namespace = key.partition("/")[0]
             used[namespace] += cost
             queue.append((used[namespace], key, cost))
-        links = ctx.get(self._links, ONLY)
-        left = LOCAL_WEIGHT_ENTRIES.value // (ceil(links.amount / _LINKS_PER_ENTRY) if links else 1)
+        left = self._limit(ctx)
         excess = {}
         for _, key, cost in sorted(queue):
             if cost <= left:
@@ -68,10 +73,18 @@ class WeightedPods:
                 excess[key] = True
         return excess
 
-    def _within_limit(self, ctx: Context, _key: str, demand: Demand) -> Demand:
-        """Return the demand, or its refusal if it is over the limit."""
-        obstacle = f"this cluster has reached the limit {LOCAL_WEIGHT_ENTRIES.name}"
-        return demand.refused(obstacle) if ctx.same(self._excess) else demand
+    def _granted(self, ctx: Context, _key: str, demand: Demand) -> Demand:
+        """Return the demand, unless it is over the limit or the API server refuses its entries."""
+        if ctx.same(self._excess):
+            return demand.refused(f"this cluster has reached the limit {LOCAL_WEIGHT_ENTRIES.name}")
+        refusal = ctx.get(self._inputs.refused_weights, str(demand.service.object))
+        if refusal is None or not demand.selectors:
+            return demand
+        obstacle = f"the API server refuses them: {refusal.reason}"
+        if not refusal.is_retrying:
+            return demand.refused(obstacle)
+        is_written = all(len(self._written(ctx, demand, to)) == len(demand.pods) for to in demand.selectors)
+        return demand if is_written else replace(demand, obstacle=obstacle)
 
     def _in_effect(self, ctx: Context, _key: str, demand: Demand) -> LocalWeights:
         """Return the weight that the written entries add to the local Pods.
@@ -107,9 +120,8 @@ class WeightedPods:
             name = service_entry_name(service.namespace, service.name, LOCAL)
             if ctx.get(written, f"ServiceEntry/{service.namespace}/{name}") is None:
                 return []
-        return [
-            weight for pod in demand.pods if (weight := ctx.get(written, entry_key(demand, pod, selector)))
-        ]
+        found = (ctx.get(written, entry_key(demand.service, demand.host, to, selector)) for to in demand.pods)
+        return [entry.weight for entry in found if entry and entry.weight]
 
 
 def _cost(demand: Demand) -> int:

@@ -10,7 +10,6 @@ import pytest
 from tests.real import faults, sample
 from tests.real.clusters import at_once, until
 from tests.real.joined.streams import Stream, contexts, listed, streaming
-from tests.real.joined.team import generated
 from tests.real.joined.waypoints import applied_in, waypoints
 from tests.real.pods import cpu, named, pod_spec
 from tests.real.with_istiod import shop
@@ -70,7 +69,11 @@ def _scale(cluster, replicas):
 
 
 def _entries(cluster):
-    return [name for name in generated(cluster, "workloadentries") if "/autogenlocal." in name]
+    """Return the entries that give a Pod a weight. Spare ones have none."""
+    found = cluster.items("workloadentries")
+    return [
+        to for to in found if to["metadata"]["name"].startswith("autogenlocal.") and "weight" in to["spec"]
+    ]
 
 
 def _weigh(team, share):
@@ -154,6 +157,30 @@ def test_changes_of_weights_and_a_rollout_lose_at_most_one_call_in_1000(team):
         time.sleep(2 * ISTIOD_SECONDS)
     print(listed(seen := streams.calls(began)))
     assert sum(len(calls.failed()) for calls in seen.values()) <= sum(map(len, seen.values())) / 1000
+
+
+def _roll_twice(cluster, streams):
+    """Replace one Pod every 5 s, until each was replaced twice. Return the share of failed calls."""
+    began = time.monotonic()
+    for turn in range(2):
+        pods = cluster.items("pods", f"--selector={BUSY}")
+        names = [to["metadata"]["name"] for to in pods if "deletionTimestamp" not in to["metadata"]]
+        for step, name in enumerate(names, turn * len(names) + 1):
+            cluster.kubectl("delete", "pod", name, "--wait=false")
+            time.sleep(max(0, began + 5 * step - time.monotonic()))
+    time.sleep(10)
+    print(listed(seen := streams.calls(began)))
+    return sum(len(calls.failed()) for calls in seen.values()) / sum(map(len, seen.values()))
+
+
+def test_a_quick_rollout_loses_no_more_calls_than_without_weights(team):
+    _scale(team.east, 8)
+    with _streaming(team) as streams:
+        _weigh(team, 5)
+        with_weights = _roll_twice(team.east, streams)
+        assert {entry["metadata"]["generation"] for entry in _entries(team.east)} == {1}
+        _remove_weights(team)
+        assert with_weights <= _roll_twice(team.east, streams) + 1 / 1000
 
 
 def test_entries_go_with_their_pods_while_peerd_is_away(team):

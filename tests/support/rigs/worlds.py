@@ -13,6 +13,7 @@ from peerd.model.changes import (
     ObjectChange,
     PeerChange,
     ProbeChange,
+    RefusedWeightsChange,
     TakeoverChange,
     TrustChange,
     WrittenWeightChange,
@@ -40,6 +41,8 @@ class Inputs:
                     name, gone = ("takeover", service), takeover is None
                 case WrittenWeightChange(key, weight):
                     name, gone = ("weight", key), weight is None
+                case RefusedWeightsChange(service, reason):
+                    name, gone = ("refusal", service), not reason
                 case PeerChange(peer, view):
                     name, gone = ("view", peer), view is None
                 case GatewayHistoryChange(peer, history):
@@ -83,6 +86,8 @@ def _gone(change):
             return type(change)(peer, None)
         case WrittenWeightChange(key, _):
             return WrittenWeightChange(key, None)
+        case RefusedWeightsChange(service):
+            return RefusedWeightsChange(service)
         case AllocationChange(host, _):
             return AllocationChange(host, None)
         case IstiodChange():

@@ -9,9 +9,10 @@ import pytest
 from peerd.derive.local_weights import weighted_pods
 from peerd.limits import LOCAL_WEIGHT_ENTRIES
 from peerd.model.address import Locality
-from peerd.model.changes import MirrorSyncChange, WrittenWeightChange
+from peerd.model.changes import MirrorSyncChange, RefusedWeightsChange, WrittenWeightChange
 from peerd.model.generated import LOCAL_WEIGHT_PREFIX
 from peerd.model.mirror import WEIGHTED
+from peerd.publish.generated_manifests import written_weight
 from peerd.publish.service_conditions import ROUTED, service_conditions
 from tests.support.builders import kube_objects
 from tests.support.builders.attached import attached, labelled
@@ -73,6 +74,13 @@ def weighted(*more, count=3, annotations=FIVE, labels=BY_RULE, ports=(HTTP,), fl
 
 def entries(mesh):
     return {key: tree for key, tree in manifests(mesh.east.generated).items() if LOCAL_WEIGHT_PREFIX in key}
+
+
+def owner(number, *, ready=True, uid="first"):
+    """Return a Pod with a uid, so that it can own its entries."""
+    tree = kube_objects.pod(f"owner-{number}", "reviews", f"10.9.0.{number + 1}", ready=ready)
+    tree["metadata"]["uid"] = uid
+    return put("Pod", tree)
 
 
 def of_ingress(mesh, host=ORDINARY):
@@ -179,7 +187,7 @@ def test_the_peer_gets_its_weight_only_while_the_entries_exist():
     mesh.east.apply([ours(annotations=FIVE)])
     assert (mesh.percent(), "west gets no calls" in status(mesh)) == ({"east": 100}, True)
     mesh.east.apply(WrittenWeightChange(key, tree["spec"]["weight"]) for key, tree in entries(mesh).items())
-    assert (mesh.percent()["west"], "west gets 4.88 %" in status(mesh)) == (5, True)
+    assert (mesh.percent()["west"], "west gets 5 %" in status(mesh)) == (5, True)
     mesh.east.apply([ours(annotations=notes(weights="east=50,west=50"))])
     assert (mesh.percent()["west"], entries(mesh)) == (50, {})
 
@@ -191,6 +199,61 @@ def test_a_fault_of_the_peer_changes_no_entry_and_one_more_of_many_pods_only_its
     assert (entries(mesh), mesh.percent()) == (before, {"east": 100})
     scale(mesh, "east", 11)
     assert sum(tree != before.get(key) for key, tree in entries(mesh).items()) == 2
+
+
+@pytest.mark.parametrize(
+    ("share", "counts"),
+    [(5, range(1, 26)), (10, range(6, 20)), (25, (2, 3, 4, 1)), (33, (5, 6, 7, 8, 9)), (1, (30, 33, 31))],
+)
+def test_no_step_of_a_rollout_changes_the_entries_of_other_pods(share, counts):
+    mesh = weighted(count=0, annotations=notes(weights=f"east={100 - share},west={share}"))
+    seen = {}
+    for count in counts:
+        mesh.east.apply(owner(number, ready=number < count) for number in range(max(counts)))
+        now = entries(mesh)
+        assert now == {key: seen.setdefault(key, tree) for key, tree in now.items()}
+        assert mesh.percent()["west"] == pytest.approx(share, rel=0.06)
+
+
+@pytest.mark.parametrize("labels", [BY_RULE, BOTH_NAMES])
+def test_an_unneeded_entry_serves_no_name_and_goes_with_its_pod(labels):
+    mesh = weighted(owner(0), owner(1), routed(HOST), count=0, labels=labels)
+    before = entries(mesh).keys()
+    mesh.east.apply([ours(labels)])
+    spare = [to for key, to in for_ztunnels(mesh.east).items() if LOCAL_WEIGHT_PREFIX in key]
+    assert (entries(mesh).keys(), {to.services for to in spare}) == (before, {()})
+    mesh.east.apply([owner(0, ready=False)])
+    assert {tree["spec"]["address"] for tree in entries(mesh).values()} == {"10.9.0.2"}
+    mesh.east.apply([owner(1, uid="its successor")])
+    assert entries(mesh) == {}
+
+
+def test_an_unneeded_entry_goes_if_a_service_would_select_it():
+    mesh = weighted(owner(0), count=0)
+    mesh.east.apply([ours(), service("all", selector={"service.istio.io/canonical-name": "reviews"})])
+    assert entries(mesh) == {}
+
+
+def test_unneeded_entries_have_a_limit(monkeypatch):
+    mesh = weighted(owner(0), owner(1), count=0)
+    monkeypatch.setattr(weighted_pods, "LOCAL_WEIGHT_ENTRIES", LOCAL_WEIGHT_ENTRIES._replace(value=3))
+    mesh.east.apply([ours()])
+    assert len(entries(mesh)) <= 3
+
+
+def test_refused_entries_round_the_shares_until_a_retry_has_written_them():
+    mesh = weighted()
+    mesh.east.apply([RefusedWeightsChange("shop/reviews", "no")])
+    assert (entries(mesh), mesh.percent(), mesh.east.codes(SERVICE)) == (
+        {},
+        {"east": 100},
+        ["WeightsAreRounded"],
+    )
+    mesh.east.writes = False
+    mesh.east.apply([RefusedWeightsChange("shop/reviews", "no", is_retrying=True)])
+    assert mesh.east.codes(SERVICE) == ["WeightsAreRounded"]
+    mesh.east.apply(filter(None, (written_weight(*item) for item in manifests(mesh.east.generated).items())))
+    assert (mesh.percent()["west"], mesh.east.codes(SERVICE)) == (5, [])
 
 
 def test_another_service_of_the_same_pods_gets_no_entry():

@@ -107,7 +107,10 @@ async def test_the_weight_of_a_pod_is_read_back_and_goes_even_while_a_peer_is_si
         rig.entries.committed(Commit(1, generated=((WEIGHT_KEY, entry),)))
         rig.entries.delete_unused(frozenset({"istio-system/north"}))
         await rig.writer.work()
-    assert rig.received == [WrittenWeightChange(WEIGHT_KEY, 9), WrittenWeightChange(WEIGHT_KEY, None)]
+    assert rig.received == [
+        WrittenWeightChange(WEIGHT_KEY, 9, ("one", "1"), "10.0.0.1"),
+        WrittenWeightChange(WEIGHT_KEY, None),
+    ]
 
 
 async def test_a_refused_weight_is_reported_on_its_service():

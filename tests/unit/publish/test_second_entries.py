@@ -22,7 +22,7 @@ def set_creation(rig, generated, second):
 
 
 async def exists_at(rig, now):
-    rig.kept.order_second_entries(now)
+    rig.kept.write_postponed(now)
     await rig.settle()
     return HIDDEN.name in rig.names()
 
