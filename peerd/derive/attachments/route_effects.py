@@ -51,10 +51,19 @@ class Match(NamedTuple):
     """The conditions that a request must all meet."""
 
     path: PathMatch
-    headers: list[object]  # the conditions on headers and query parameters
+    headers: list[object]  # the headers and query parameters that a request must have
     others: list[object]
     port: int
     precedence: tuple[int, ...] = ()  # the greatest is tried first
+
+    def includes(self, other: "Match") -> bool:
+        """Return whether this surely matches each request that *other* matches."""
+        return (
+            self.port in {0, other.port}
+            and (self.path == PathMatch() or self.path.includes(other.path))
+            and all(each in other.headers for each in self.headers)
+            and all(each in other.others for each in self.others)
+        )
 
 
 class Destination(NamedTuple):
@@ -70,6 +79,7 @@ class Action(NamedTuple):
 
     effect: Tree  # all that is not harmless
     backends: list[Destination]
+    weights: list[int]  # of each backend
     mirrors: list[str]
     uses_path: bool  # a rewrite replaces the prefix that has matched
 
@@ -97,13 +107,14 @@ def _istio_match(match: Tree) -> Match:
     path = PathMatch(*next(iter(match.get("uri", {}).items()), ()))
     if path.how and match.get("ignoreUriCase"):
         path = PathMatch(f"{path.how} in any case", path.value)
-    lists = "headers", "withoutHeaders", "queryParams"
-    return Match(
-        PathMatch() if path == ("prefix", "/") else path,
-        [(field, *each) for field in lists for each in match.get(field, {}).items()],
-        [(field, match[field]) for field in ("scheme", "method", "authority") if field in match],
-        match.get("port", 0),
-    )
+    headers: list[object] = []
+    others: list[object] = [(to, match[to]) for to in ("scheme", "method", "authority") if to in match]
+    for field in ("headers", "withoutHeaders", "queryParams"):
+        for name, value in sorted(match.get(field, {}).items()):
+            # A missing header or a pseudo-header such as `:path` does not pick out the testers of a canary.
+            may_guard = field == "withoutHeaders" or name.startswith(":")
+            (others if may_guard else headers).append((field, name, value))
+    return Match(PathMatch() if path == ("prefix", "/") else path, headers, others, match.get("port", 0))
 
 
 def _istio_action(rule: Tree, namespace: str, domain: str) -> Action:
@@ -118,7 +129,8 @@ def _istio_action(rule: Tree, namespace: str, domain: str) -> Action:
     effect |= _filled(route=edits, fails=len(shares) != 1 and not any(each.get("weight") for each in shares))
     copies = rule.get("mirror"), *(each.get("destination") for each in rule.get("mirrors", ()))
     mirrors = [full_host(to["host"], namespace, domain) for to in copies if to]
-    return Action(effect, backends, mirrors, uses_path="uri" in rule.get("rewrite", ()))
+    weights = [each.get("weight", 0) for each in shares]
+    return Action(effect, backends, weights, mirrors, uses_path="uri" in rule.get("rewrite", ()))
 
 
 def _istio_effect(owner: Tree, harmless: set[str]) -> dict[str, Any]:
@@ -183,7 +195,7 @@ def _gateway_action(rule: Tree, namespace: str, domain: str) -> Action:
     filters = rule.get("filters", ())
     mirrors = [host(each["requestMirror"]["backendRef"]) for each in filters if "requestMirror" in each]
     uses_path = any("replacePrefixMatch" in each.get("urlRewrite", {}).get("path", ()) for each in filters)
-    return Action(effect, backends, mirrors, uses_path)
+    return Action(effect, backends, [each.get("weight", 1) for each in shares], mirrors, uses_path)
 
 
 def _gateway_effect(owner: Tree, harmless: set[str]) -> dict[str, Any]:

@@ -133,7 +133,7 @@ class OutlineBuilder:
         """Digest *rules*. Each also lists the wider paths of the others, which a peer could not work out."""
         rules = rules[: OUTLINE_RULES.value + 1]  # enough for `build` to see that there are too many
         paths = {match.path: self._digest(match.path) for match, _ in rules if match.path != PathMatch()}
-        for match, action in rules:
+        for number, (match, action) in enumerate(rules, 1):
             wider = (digest for path, digest in paths.items() if path.includes(match.path))
             hosts = {*action.mirrors, *(to.host for to in action.backends)}
             backends = {
@@ -149,6 +149,7 @@ class OutlineBuilder:
                 backends=tuple(sorted(backends)),
                 to_service=any((self._alias_of(host) or host) in self._objects for host in sorted(hosts)),
                 stays=all(map(self._is_local, sorted(hosts))),
+                own_weights=len(backends) > 1 and not _repeats_weights(match, action, rules[number:]),
             )
 
     def _is_local(self, host: str) -> bool:
@@ -162,6 +163,17 @@ class OutlineBuilder:
 
     def _digest(self, tree: object) -> int:
         return hash_of(spelt(tree, self._info.object.namespace, self._domain))
+
+
+def _repeats_weights(match: Match, action: Action, later: list[tuple[Match, Action]]) -> bool:
+    """Return whether a rule shares out its requests like the *later* rule that would otherwise get them.
+
+    A mirror route of Argo Rollouts repeats the canary's rule, whichever paths that one matches.
+    """
+    models = [to for wider, to in later if wider.includes(match)][:1]
+    if action.mirrors:
+        models += (to for other, to in later if not to.mirrors and not other.headers)
+    return any((to.backends, to.weights) == (action.backends, action.weights) for to in models)
 
 
 def _whole_text(route: _Object, fields: tuple[str, ...]) -> object:

@@ -17,6 +17,7 @@ def decode_outline(told: pb.RouteOutline) -> RouteOutline | None:
             backends=tuple(rule.backends),
             to_service=rule.to_service,
             stays=rule.stays,
+            own_weights=rule.own_weights,
         )
         for rule in told.rules[: OUTLINE_RULES.value + 1]
     )

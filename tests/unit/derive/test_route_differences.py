@@ -82,9 +82,18 @@ BY_HEADER = {"matches": [{"headers": [{"name": "x-test", "value": "1"}]}]}
 FORBIDDEN = {"match": [prefix("/admin")], "directResponse": {"status": 403}}
 STRIPS, REWRITES = {"headers": {"request": {"remove": ["x-role"]}}}, {"rewrite": {"uri": "/"}}
 SETS_COOKIE = {"headers": {"response": {"add": {"Set-Cookie": "id=Qx; Max-Age=60"}}}}
-ADDS_COOKIE = filtered("ResponseHeaderModifier", add=[{"name": "Set-Cookie", "value": "id=Qx"}])
+NEW_COOKIE = {"name": "Set-Cookie", "value": "id=Qx"}
+ADDS_COOKIE = filtered("ResponseHeaderModifier", add=[NEW_COOKIE])
 TLS, POOL = {"tls": {"mode": "SIMPLE"}}, {"connectionPool": {"tcp": {"maxConnections": 5}}}
 AT_REST, STEP = to(reviews=100, canary=0), to(reviews=95, canary=5)
+ADMIN, POST, PATHS = prefix("/admin"), {"method": {"exact": "POST"}}, (prefix("/a/"), prefix("/b/"))
+SUBSETS = rule({"reviews/a": 100, "reviews/b": 0})
+SUBSETS_BY_PATH = rule({"reviews/a": 100}, ADMIN), SUBSETS | {"match": list(PATHS)}, SUBSETS
+
+
+def by_paths(percent):
+    return rule(APP, prefix("/health")), split(percent, *PATHS), rule(APP)
+
 
 HARMLESS = {
     "a weight": ([virtual(split(0))], [virtual(split(5))]),
@@ -110,6 +119,24 @@ HARMLESS = {
         [virtual(split(0, prefix("/api")))],
         [virtual(split(0, prefix("/api/v1"), mirror={"host": "canary"}), split(0, prefix("/api")))],
     ),
+    "Argo's mirror route by method, before several paths": (
+        [virtual(*by_paths(0))],
+        [virtual(split(5, POST, mirror={"host": "canary"}), *by_paths(5))],
+    ),
+    "Argo's header route to a subset, before several paths": (
+        [virtual(*SUBSETS_BY_PATH)],
+        [virtual(rule({"reviews/b": 100}, TESTER), *SUBSETS_BY_PATH)],
+    ),
+    "Flagger's session affinity on two paths": (
+        [virtual(split(0, *PATHS))],
+        [virtual(split(100, *(to | COOKIE for to in PATHS)), split(5, *PATHS))],
+    ),
+    "a weight behind a diverted path": (
+        [virtual(rule({"canary": 100}, ADMIN), split(0))],
+        [virtual(rule({"canary": 100}, ADMIN), split(5))],
+    ),
+    "a timeout for one path": ([virtual(split(0))], [virtual(split(5, ADMIN, timeout="9s"), split(5))]),
+    "a path without the canary": ([virtual(split(0))], [virtual(rule(APP, ADMIN), split(5))]),
     "Argo's subsets": (
         [virtual(rule({"reviews/a": 100, "reviews/b": 0})), settings(subsets=hashes(a="1", b="1"), **TLS)],
         [virtual(rule({"reviews/a": 80, "reviews/b": 20})), settings(subsets=hashes(a="1", b="2"), **TLS)],
@@ -207,6 +234,39 @@ BINDING = {
         [],
         [route(to(reviews=1) | filtered("ResponseHeaderModifier", remove=["a"]))],
     ),
+    "a stripped response header beside a cookie": (
+        [],
+        [route(to(reviews=1) | filtered("ResponseHeaderModifier", add=[NEW_COOKIE], remove=["a"]))],
+    ),
+    "a guard that east has too late": (
+        [virtual(split(0), split(100, ADMIN))],
+        [virtual(split(100, ADMIN), split(0))],
+    ),
+    "a guard that east has only for a header": (
+        [virtual(split(100, ADMIN | TESTER), split(0))],
+        [virtual(split(100, ADMIN), split(0))],
+    ),
+    "a guard that east lifts for a header": (
+        [virtual(split(0, TESTER), rule({"canary": 100}, ADMIN), split(0))],
+        [virtual(rule({"canary": 100}, ADMIN), split(0))],
+    ),
+    "a guard for one more path": (
+        [virtual(split(100, ADMIN), split(0))],
+        [virtual(split(100, POST, ADMIN), split(0))],
+    ),
+    "a guard by subset": ([virtual(SUBSETS)], [virtual(rule({"reviews/b": 100}, ADMIN), SUBSETS)]),
+    "a guard on a path that east routes too": (
+        [virtual(rule({"reviews/a": 100}, ADMIN), SUBSETS)],
+        [virtual(rule({"reviews/b": 100}, ADMIN), SUBSETS)],
+    ),
+    "a guard in an HTTPRoute": (
+        [route(AT_REST)],
+        [route(AT_REST, to(reviews=0, canary=1) | on_path("/admin"))],
+    ),
+    "a guard for a gRPC method": (
+        [route(STEP, kind="GRPCRoute")],
+        [route(STEP, to(canary=1) | {"matches": [{"method": {"method": "Drop"}}]}, kind="GRPCRoute")],
+    ),
     "a proxy": ([], [virtual(rule(PROXY))]),
     "a proxy that east only lists": ([virtual(rule(APP | {"proxy": 0}))], [virtual(rule(PROXY))]),
     "a proxy for one more path": (
@@ -232,6 +292,32 @@ def test_what_refuses_changes_or_diverts_a_request_holds_for_the_peer(case):
     east, west = linked(*([CANARY, *trees] for trees in BINDING[case]))
     assert (calls_peer(east), gateway(west)) == (False, "enters")
     assert "WaypointNotPassed" in west.codes(SERVICE)
+
+
+GUARDED = {
+    "path": ADMIN,
+    "method": POST,
+    "path and header": ADMIN | TESTER,
+    "regular expression": {"uri": {"regex": ".*admin.*"}},
+    "authority": {"authority": {"prefix": "admin"}},
+    "pseudo-header": {"headers": {":path": {"prefix": "/admin"}}},
+    "missing header": {"withoutHeaders": {"authorization": {}}},
+}
+
+
+@pytest.mark.parametrize("case", GUARDED)
+def test_a_guard_is_no_canary_although_the_caller_knows_its_backend(case):
+    east, west = linked([CANARY], [CANARY])
+    away = rule({"canary": 100})
+    for common, guard, more in product(
+        ([split(0)], [away | {"match": [COOKIE]}, rule(APP)]),
+        (away, split(100)),
+        ({}, {"mirror": {"host": "reviews"}}),
+    ):
+        write(east, virtual(*common))
+        write(west, virtual(guard | more | {"match": [GUARDED[case]]}, *common))
+        settle(east, west)
+        assert (calls_peer(east), gateway(west)) == (False, "enters"), (common, guard, more)
 
 
 def first_match(rules, path, is_tester):

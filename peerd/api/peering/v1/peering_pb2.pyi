@@ -172,7 +172,7 @@ class RouteOutline(_message.Message):
     def __init__(self, rules: _Optional[_Iterable[_Union[OutlineRule, _Mapping]]] = ..., settings: _Optional[int] = ...) -> None: ...
 
 class OutlineRule(_message.Message):
-    __slots__ = ("table", "port", "conditions", "scope", "effect", "backends", "to_service", "stays")
+    __slots__ = ("table", "port", "conditions", "scope", "effect", "backends", "to_service", "stays", "own_weights")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     PORT_FIELD_NUMBER: _ClassVar[int]
     CONDITIONS_FIELD_NUMBER: _ClassVar[int]
@@ -181,6 +181,7 @@ class OutlineRule(_message.Message):
     BACKENDS_FIELD_NUMBER: _ClassVar[int]
     TO_SERVICE_FIELD_NUMBER: _ClassVar[int]
     STAYS_FIELD_NUMBER: _ClassVar[int]
+    OWN_WEIGHTS_FIELD_NUMBER: _ClassVar[int]
     table: int
     port: int
     conditions: _containers.RepeatedScalarFieldContainer[int]
@@ -189,7 +190,8 @@ class OutlineRule(_message.Message):
     backends: _containers.RepeatedScalarFieldContainer[int]
     to_service: bool
     stays: bool
-    def __init__(self, table: _Optional[int] = ..., port: _Optional[int] = ..., conditions: _Optional[_Iterable[int]] = ..., scope: _Optional[int] = ..., effect: _Optional[int] = ..., backends: _Optional[_Iterable[int]] = ..., to_service: _Optional[bool] = ..., stays: _Optional[bool] = ...) -> None: ...
+    own_weights: bool
+    def __init__(self, table: _Optional[int] = ..., port: _Optional[int] = ..., conditions: _Optional[_Iterable[int]] = ..., scope: _Optional[int] = ..., effect: _Optional[int] = ..., backends: _Optional[_Iterable[int]] = ..., to_service: _Optional[bool] = ..., stays: _Optional[bool] = ..., own_weights: _Optional[bool] = ...) -> None: ...
 
 class Enforcement(_message.Message):
     __slots__ = ("service", "policies", "settings", "http_ports", "tcp_ports", "closed_ports", "local_only", "allows_gaps", "changes", "reads", "reads_locally", "foreign_waypoints")
