@@ -16,9 +16,9 @@ from tests.support.builders.attached import (
     policy,
     waypoint,
 )
-from tests.support.builders.kube_objects import kube_object, namespace, pod, service
+from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, pod, service
 from tests.support.rigs.addon import for_envoys
-from tests.support.rigs.clusters import gone
+from tests.support.rigs.clusters import gone, system
 from tests.support.rigs.two_waypoints import (
     BOUND,
     GLOBAL,
@@ -119,6 +119,22 @@ def test_a_route_to_an_alias_is_refused_under_that_alias():
     east, west = linked([*lab(), route_of_lab(ALIAS), EXPORT, unbound, UNREADY], [ONLY_SHOP, EXPORT])
     assert refused(west, ALIAS) == {LABS_WAYPOINT}
     assert for_envoys(east, ORDINARY)
+
+
+def test_a_refusal_is_not_relied_on_if_another_export_has_the_same_alias():
+    """The gateway cannot refuse the waypoint under that alias, which still leads to our Pods."""
+    east, west = linked([*lab(), route_of_lab(), ONLY_SHOP, UNREADY], [ONLY_SHOP])
+    spec = {"domain": "mesh.acme", "aliases": [{"pattern": "all.example"}]}
+    for cluster in (east, west):
+        write(cluster, kube_object("Segment", "acme", SYSTEM, spec=spec))
+        cluster.apply([system(cluster.info.network, {"admin.solo.io/segment": "acme"})])
+    settle(east, west)
+    assert refused(west, "all.example") == {LABS_WAYPOINT}
+    assert for_envoys(east, ORDINARY)
+    write(west, service("second", GLOBAL | BOUND, ports=[HTTP], clusterIP="10.96.9.1"))
+    settle(east, west)
+    assert not refused(west, "all.example")
+    assert not for_envoys(east, ORDINARY)
 
 
 def test_a_refusal_beyond_the_limit_is_not_relied_on(monkeypatch):
