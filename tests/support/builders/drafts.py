@@ -9,7 +9,7 @@ from tests.support.builders.kube_objects import HTTP, SYSTEM, kube_object, names
 
 BY_RULE = {"istio.io/global": "true"}
 ANY = {"networking.istio.io/traffic-distribution": "Any"}
-GATEWAY_IP, GATEWAY_POD_IP = "10.1.255.1", "10.1.255.2"
+GATEWAY_IP, GATEWAY_POD_IP = "10.96.255.1", "10.1.255.2"
 DISCOVERED = {"mesh": "one"}
 OF_WAYPOINT = {
     "gateway.istio.io/managed": "istio.io-mesh-controller",
