@@ -434,9 +434,18 @@ SUBSET_GROUPS = Limit("subset_groups", 16, "groups",
 SUBSET_ADDRESSES = Limit("subset_addresses", 64, "addresses",
     "Further groups of peers' Pods are in no subset. The Service reports that.",
     "A Service takes one for each group of each peer, until an hour after its end. A peer may have half.")
-SUBSET_ADDRESS_BYTES = Limit("subset_address_bytes", 150_000, "bytes",
+SUBSET_ADDRESS_BYTES = Limit("subset_address_bytes", 175_000, "bytes",
     "Further Services take the gateway's next address for subsets.",
     "An address lists its groups in an annotation of at most 256 KiB. No metric counts this limit.")
+SUBSET_ADDRESS_SHARE = Limit("subset_address_share", 12, "percent",
+    "Further groups of peers' Pods in that namespace are in no subset. The Service reports that.",
+    "What one namespace may hold of the bytes that the addresses have left: at first about 12,000 groups.")
+SUBSET_LABEL_BYTES = Limit("subset_label_bytes", 8_000_000, "bytes",
+    "The namespace's largest Services announce only the label `version` to peers, and report that.",
+    "It counts for each namespace. The gateway gets each combination of a Pod's labels, for each port.")
+SUBSET_REFUSALS = Limit("subset_refusals", 200, "service accounts",
+    "The gateway's addresses for subsets admit only that namespace's known waypoints and ingress gateways.",
+    "The accounts of one namespace whose egress NetworkPolicies forbid a peer.")
 TOLD_GATEWAYS = Limit("told_gateways", 8, "addresses",
     "Only some addresses of the gateway are used.",
     "A peer with a NodePort gateway announces its nodes. Each service gets one endpoint for each address.")
