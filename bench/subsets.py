@@ -33,7 +33,7 @@ from tests.support.rigs.clusters import Cluster, put_all
 from tests.support.rigs.drafted import DESTINATION_RULES
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.hop import ISSUER
-from tests.support.rigs.subsets import SubsetGateway
+from tests.support.rigs.subsets import SubsetGateway, naming
 
 VERSIONS = "v1", "v2", "v3"
 PODS = VERSIONS * 2
@@ -79,8 +79,9 @@ def main() -> int:
     objects = put_all(*(tree for trees in applications for tree in trees))
     subsets = [{"name": version, "labels": {"version": version}} for version in VERSIONS]
     rules = [attached("DestinationRule", host, host=host, subsets=subsets) for host in HOSTS]
+    routes = put_all(*(attached("VirtualService", f"to-{host}", **naming(host, subsets)) for host in HOSTS))
     mesh = Addon(
-        *objects, *map(routed, HOSTS), PortOverrideChange(PortOverride()), objects=lambda _: objects,
+        *objects, *routes, *map(routed, HOSTS), PortOverrideChange(PortOverride()), objects=lambda _: objects,
         of_peers={"mode": RunMode.ADDON, "only_asked_names": True}, only_asked_names=True,
     )  # fmt: skip
     east, gateway = mesh.east, SubsetGateway(mesh.east)

@@ -26,7 +26,7 @@ from peerd.model.mirror import Mirror, Mirrored, MirrorKey, MirrorUse
 from peerd.model.record import Record
 from peerd.model.rollout import RolloutKey, WaypointComparison
 from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService
-from peerd.model.subset_addresses import RemoteGroup, SubsetRoute
+from peerd.model.subset_addresses import Refusals, RemoteGroup, SubsetRoute
 from peerd.model.trust_domains import Refusal
 
 
@@ -143,4 +143,5 @@ class Commit(Record, frozen=True):
     subset_groups: tuple[tuple[RemoteGroup, str | None], ...] = ()
     # By `<host>:<port>`.
     subset_routes: tuple[tuple[str, tuple[SubsetRoute, ...] | None], ...] = ()
+    subset_refusals: tuple[tuple[str, Refusals | None], ...] = ()  # by namespace
     subset_callers: tuple[tuple[str, HopCallers | None], ...] = ()

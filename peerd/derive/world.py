@@ -345,6 +345,7 @@ class World:
         self._commit_as("hop_replicas", addresses.probed)
         self._commit_as("hop_targets", gateway.targets)
         self._commit_as("subset_callers", addresses.callers)
+        self._commit_as("subset_refusals", subsets.egress.refusals)
         self._commit_as("subset_routes", gateway.routes)
         self._commit_as("subset_groups", gateway.wanted)
         status = SubsetStatuses(self.engine, given, subsets.table)

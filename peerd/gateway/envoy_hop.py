@@ -16,6 +16,7 @@ from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_clusters import CONNECTION_WINDOW, speak_http
 from peerd.gateway.envoy_groups import GROUP_HEADER
 from peerd.gateway.envoy_hop_routes import (
+    CLOSED_HEADER,
     CONFIRM_FILTER,
     HEADERS,
     PORT_HEADER,
@@ -27,7 +28,7 @@ from peerd.gateway.envoy_hop_routes import (
 )
 from peerd.gateway.envoy_listeners import TUNNEL_LOG, encode_chains, hbone_chain, hbone_manager, set_headers
 from peerd.gateway.envoy_packing import number, packed, resource
-from peerd.gateway.envoy_routes import LUA_FILTER, issuer_script, script
+from peerd.gateway.envoy_routes import CALLER_HEADER, LUA_FILTER, issuer_script, script
 from peerd.model.address import parse_ip
 from peerd.model.gateway_config import GatewayListener, ListenerKind
 from peerd.model.hop import HopTarget
@@ -91,7 +92,8 @@ def encode_hop_listener(listener: GatewayListener) -> Resource:
     if listener.kind is not ListenerKind.SUBSETS:
         return encode_chains(listener, [hbone_chain(manager, ROUTE_NAME)])
     manager.early_header_mutation_extensions.append(set_headers({PORT_HEADER: str(listener.port)}))
-    source = pb.Lua(default_source_code=script("confirm_group", GROUP_HEADER=GROUP_HEADER))
+    headers = {"GROUP_HEADER": GROUP_HEADER, "IDENTITY_HEADER": CALLER_HEADER, "CLOSED_HEADER": CLOSED_HEADER}
+    source = pb.Lua(default_source_code=script("confirm_group", "close_peers", **headers))
     confirm = pb.Filter(
         name=CONFIRM_FILTER, typed_config=packed("extensions.filters.http.lua.v3.Lua", source)
     )

@@ -28,7 +28,7 @@ from peerd.model.gateway_config import CHOSEN_CLUSTERS
 from peerd.model.hop import HopCallers, HopChoice, HopRoute
 from peerd.model.identity import SpiffeId
 from peerd.model.resource import ROUTE, Resource
-from peerd.model.subset_addresses import SubsetRoute
+from peerd.model.subset_addresses import Refusals, SubsetRoute
 
 ROUTE_NAME = "hop"
 RELAY_CLUSTER = "hop-relay"
@@ -36,9 +36,12 @@ SUBSET_ROUTES = "subsets"
 CONFIRM_FILTER = "confirm-group"
 PORT_HEADER = "x-peerd-port"
 """A listener for subsets puts its port here, whatever the caller has sent."""
+CLOSED_HEADER = "x-peerd-closed"
+"""close_peers.lua lists the targets here that the caller may not use, between commas."""
 
 # Names of routes, for the access log.
 IMPORTED, NOT_IMPORTED, OTHER_CLUSTER, PEERD = "imported", "not-imported", "caller-of-other-cluster", "peerd"
+EGRESS_POLICY = "egress-policy"
 
 _BAGGAGE = "x-peerd-baggage"
 HEADERS = {
@@ -71,10 +74,10 @@ def encode_routes(
 
 
 def encode_subset_routes(
-    callers: HopCallers, revoked: Iterable[str], hosts: Iterable[pb.VirtualHost]
+    callers: HopCallers, revoked: Iterable[str], hosts: Iterable[pb.VirtualHost], closed: Refusals
 ) -> Resource:
     """Return the routes of all listeners for subsets."""
-    return _routes(SUBSET_ROUTES, callers, revoked, hosts)
+    return _routes(SUBSET_ROUTES, callers, revoked, hosts, closed=closed)
 
 
 def _routes(
@@ -83,11 +86,14 @@ def _routes(
     revoked: Iterable[str],
     hosts: Iterable[pb.VirtualHost],
     *others: pb.Route,
+    closed: Refusals | None = None,
 ) -> Resource:
     """Return routes that admit only *callers*. *others* apply to the names that *hosts* lack."""
     first, last = refusals(revoked)
     checked = refusal(OTHER_CLUSTER, 403, _from(f"spiffe://{callers.trust_domain}/"))
     checked.metadata.filter_metadata[LUA_FILTER].update({OTHER_NAMES: ",".join(callers.issuers)})
+    for caller, targets in (closed or {}).items():
+        checked.metadata.filter_metadata[CONFIRM_FILTER].update({caller: f",{','.join(targets)},"})
     unchecked = [*first, checked, refusal(OTHER_CLUSTER, 403, connect()), *last]
     unknown = [*others, refusal(NOT_IMPORTED, 503, connect())]
     routes = pb.RouteConfiguration(
@@ -102,6 +108,8 @@ def _routes(
             *hosts,
         ],
     )
+    if closed is not None:
+        routes.request_headers_to_remove.append(CLOSED_HEADER)
     return resource(table, ROUTE, routes)
 
 
@@ -115,13 +123,20 @@ def virtual_host(route: HopRoute, authorities: Iterable[str]) -> pb.VirtualHost:
     )
 
 
-def subset_host(authority: str, routes: Iterable[SubsetRoute]) -> pb.VirtualHost:
-    """Return the routes of one name on the listeners for subsets. A port without a group is refused."""
+def subset_host(authorities: Iterable[str], routes: Iterable[SubsetRoute]) -> pb.VirtualHost:
+    """Return the routes of some names on the listeners for subsets. A port without a group is refused."""
     forwards = [forward for route in routes for forward in _forward_group(route)]
+    has_closed = pb.HeaderMatcher(
+        name=CLOSED_HEADER, string_match=pb.StringMatcher(exact=","), invert_match=True
+    )
     return pb.VirtualHost(
         name=IMPORTED,
-        domains=[CHOSEN_CLUSTERS + authority],
-        routes=[*forwards, refusal(NOT_IMPORTED, 503, connect())],
+        domains=sorted(CHOSEN_CLUSTERS + each for each in authorities),
+        routes=[
+            *forwards,
+            refusal(EGRESS_POLICY, 403, connect(has_closed)),
+            refusal(NOT_IMPORTED, 503, connect()),
+        ],
     )
 
 
@@ -135,13 +150,16 @@ def _forward_group(route: SubsetRoute) -> Iterator[pb.Route]:
         header=pb.HeaderValue(key=GROUP_HEADER, value=route.selector),
         append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD,
     )
+    is_open = pb.HeaderMatcher(
+        name=CLOSED_HEADER, string_match=pb.StringMatcher(contains=f",{route.target},"), invert_match=True
+    )
     for match in [_from(f"{identity},") for identity in route.only_for] or [connect()]:
-        match.headers.append(on_port)
+        match.headers.extend((on_port, is_open))
         forward = pb.Route(name=IMPORTED, match=match, route=action, request_headers_to_add=[ask])
         forward.metadata.filter_metadata[CONFIRM_FILTER].update({GROUP_HEADER: route.selector})
         yield forward
     if route.only_for:
-        yield pb.Route(name=IMPORTED, match=connect(on_port), route=action)
+        yield pb.Route(name=IMPORTED, match=connect(on_port, is_open), route=action)
 
 
 def _from(prefix: str) -> pb.RouteMatch:

@@ -24,6 +24,7 @@ from peerd.model.clock import Clock
 from peerd.model.hop import HopCallers, HopRoute
 from peerd.model.identity import SpiffeId
 from peerd.model.resource import CLUSTER, LISTENER, ROUTE, Resource, ResourceChange
+from peerd.model.subset_addresses import Refusals, SubsetRoute
 
 UNUSED_SECONDS = 30.0
 """Envoy gets clusters before routes. So a cluster must stay for a while after the last route has left it."""
@@ -39,7 +40,9 @@ class HopResources:
         self._callers: HopCallers | None = None
         self._revoked: tuple[str, ...] = ()
         self._subset_callers: HopCallers | None = None
-        self._subset_hosts: dict[str, pb.VirtualHost] = {}  # by authority
+        self._refusals: dict[str, Refusals] = {}  # by namespace
+        self._subset_names: dict[str, tuple[SubsetRoute, ...]] = {}  # by authority
+        self._subset_hosts: dict[tuple[tuple[str, ...], tuple[SubsetRoute, ...]], pb.VirtualHost] = {}
         self._routes: dict[str, HopRoute] = {}  # by authority
         self._authorities: dict[HopRoute, set[str]] = {}
         self._hosts: dict[HopRoute, pb.VirtualHost] = {}
@@ -71,17 +74,33 @@ class HopResources:
 
     def _subset_routes(self, commit: Commit, revoked: tuple[str, ...]) -> Iterator[ResourceChange]:
         for authority, routes in commit.subset_routes:
-            self._subset_hosts.pop(authority, None)
+            self._subset_names.pop(authority, None)
             if routes:
-                self._subset_hosts[authority] = subset_host(authority, routes)
+                self._subset_names[authority] = routes
+        for namespace, refusals in commit.subset_refusals:
+            self._refusals.pop(namespace, None)
+            if refusals:
+                self._refusals[namespace] = refusals
         for _, callers in commit.subset_callers:
             self._subset_callers = callers or HopCallers("", ())
         if self._subset_callers and (
-            commit.subset_callers or commit.subset_routes or revoked != self._revoked
+            commit.subset_callers
+            or commit.subset_routes
+            or commit.subset_refusals
+            or revoked != self._revoked
         ):
-            hosts = (self._subset_hosts[authority] for authority in sorted(self._subset_hosts))
-            table = encode_subset_routes(self._subset_callers, revoked, hosts)
+            self._update_subset_hosts()
+            closed = {caller: to for each in self._refusals.values() for caller, to in each.items()}
+            table = encode_subset_routes(self._subset_callers, revoked, self._subset_hosts.values(), closed)
             yield ResourceChange(ROUTE, table.name, table)
+
+    def _update_subset_hosts(self) -> None:
+        """Let names with equal routes share a virtual host, so that ports do not repeat the labels."""
+        equal: dict[tuple[SubsetRoute, ...], list[str]] = {}
+        for authority in sorted(self._subset_names):
+            equal.setdefault(self._subset_names[authority], []).append(authority)
+        wanted = ((tuple(authorities), routes) for routes, authorities in equal.items())
+        self._subset_hosts = {key: self._subset_hosts.get(key) or subset_host(*key) for key in wanted}
 
     def _note_routes(self, commit: Commit) -> dict[HopRoute, None]:
         """Return the routes that have gained or lost a name."""

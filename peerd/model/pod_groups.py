@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from itertools import combinations
 
 from peerd.model import forms
@@ -12,6 +13,7 @@ VERSION = "version"
 
 _NAME = r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?"
 _KEY = re.compile(rf"((?=[^/]{{1,253}}/){forms.OBJECT.pattern}/)?{_NAME}")
+_LONGEST_KEY = 253 + 1 + 63
 _VALUE = re.compile(f"({_NAME})?")
 # istiod takes a Pod's network, place, waypoint or TLS mode from these. Mirrors select Pods by the last.
 _RESERVED = re.compile(
@@ -20,9 +22,14 @@ _RESERVED = re.compile(
 )
 
 
+@lru_cache(maxsize=4096)
+def _is_shared_key(key: str) -> bool:
+    return bool(_KEY.fullmatch(key) and not _RESERVED.fullmatch(key))
+
+
 def may_share(key: str, value: str = "") -> bool:
     """Return whether a Pod's label may pass between clusters: it is valid, and configures nothing."""
-    return bool(_KEY.fullmatch(key) and _VALUE.fullmatch(value) and not _RESERVED.fullmatch(key))
+    return len(key) <= _LONGEST_KEY and _is_shared_key(key) and bool(_VALUE.fullmatch(value))
 
 
 class PodGroup(Record, frozen=True, order=True):
@@ -52,6 +59,12 @@ def wider_selectors(selector: str) -> list[str]:
     """Return *selector* and each selector that has only some of its terms, the longest first."""
     terms = selector.split(",")
     return [",".join(some) for count in range(len(terms), 0, -1) for some in combinations(terms, count)]
+
+
+def indexed_bytes(selector: str) -> int:
+    """Return about how many bytes the gateway gets for an endpoint: its *selector*, and all wider ones."""
+    combined = 1 << (selector.count(",") + 1)  # each term is in half of them
+    return len(selector) * (combined // 2 + 1) + 6 * combined
 
 
 def labels_in(selector: str) -> dict[str, str]:

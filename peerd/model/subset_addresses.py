@@ -6,11 +6,21 @@ addresses. An annotation says which group the address stands for in each of them
 
 import msgspec
 
+from peerd.limits import SUBSET_ADDRESSES
 from peerd.model.pod_groups import is_selector
 from peerd.model.record import Record
 
 FIRST_SUBSET_PORT = 15100
 """The port of the gateway's Pods to which the address with the number 0 leads."""
+SUBSET_PORTS = range(FIRST_SUBSET_PORT, FIRST_SUBSET_PORT + SUBSET_ADDRESSES.value)
+
+Refusals = dict[str, tuple[str, ...]]
+"""The targets that callers may not use, by `<namespace>/<account>`, or by namespace for all others."""
+
+
+def subset_target(link: str) -> str:
+    """Return the key of a peer's HopTarget. The local hop has its own, which end with the hop."""
+    return f"subsets/{link}"
 
 
 def subset_service(gateway: str, number: int) -> str:
@@ -24,6 +34,7 @@ class RemoteGroup(Record, frozen=True, order=True):
     service: str  # `<namespace>/<name>`
     link: str
     selector: str
+    is_spare: bool = False  # no route needs its address yet
 
 
 class Reservation(Record, frozen=True, array_like=True):

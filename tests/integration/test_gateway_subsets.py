@@ -4,11 +4,12 @@ import asyncio
 import time
 from contextlib import AsyncExitStack, asynccontextmanager
 
+import pytest
 from cryptography import x509
 
 from peerd.derive.commit import Commit
 from peerd.gateway.envoy_groups import GROUP_HEADER
-from peerd.gateway.envoy_hop_routes import PORT_HEADER
+from peerd.gateway.envoy_hop_routes import CLOSED_HEADER, PORT_HEADER
 from peerd.gateway.envoy_hop_xds import HopResources
 from peerd.gateway.open_tunnels import encode_rules
 from peerd.model.audience import Audience
@@ -40,7 +41,7 @@ ROUTES = (
 )
 
 
-def _resources(gateway, issuer):
+def _resources(gateway, issuer, refusals):
     listeners = [
         GatewayListener("istio-system/own", ListenerKind.SUBSETS, gateway.hbone[0], to) for to in PORTS
     ]
@@ -49,13 +50,14 @@ def _resources(gateway, issuer):
         hop_listeners=tuple((listener.name, listener) for listener in listeners),
         hop_targets=(("west", HopTarget((gateway.hbone,), (GATEWAY_IDENTITY,))),),
         subset_callers=(("", HopCallers("cluster.local", (issuer,), are_named=True)),),
+        subset_refusals=(("shop", refusals),),
         subset_routes=tuple((name, ROUTES) for name in NAMES),
     )
     return list(HopResources(time, "istio-system", "peerd").changes(commit, ()))
 
 
 @asynccontextmanager
-async def running(folder, admitted=""):
+async def running(folder, admitted="", refusals=None):
     """Yield a function that opens some tunnels, and returns the Pods that answer, or a refusal's status."""
     block = address_block()
     addresses = {name: f"{block}.{10 + number}" for number, name in enumerate(PODS)}
@@ -66,7 +68,7 @@ async def running(folder, admitted=""):
     issuer = public_key_sha256(x509.load_pem_x509_certificates(shown[INGRESS].certificate_chain)[1])
     gateway.groups = {addresses[name]: selector for name, selector in PODS.items()}
     gateway.audiences = {OURS: Audience(own_issuer=issuer), THEIRS: Audience(own_issuer="b" * 64)}
-    gateway.hop = _resources(gateway, admitted or issuer)
+    gateway.hop = _resources(gateway, admitted or issuer, refusals)
 
     async def reached(port, name=OPEN, caller=WAYPOINT, headers=None):
         if headers is None:
@@ -125,3 +127,22 @@ async def test_a_group_opens_no_way_past_a_waypoint_or_export_to(tmp_path):
 async def test_only_callers_of_our_own_ca_may_use_an_address(tmp_path):
     async with running(tmp_path, admitted="b" * 64) as reached:
         assert await reached(V1) == 403
+
+
+@pytest.mark.parametrize(
+    "refusals",
+    [
+        {"shop/ingress": ("north", "west"), "shop/waypoint": ("west-2",)},
+        {"shop": ("west",), "shop/waypoint": ()},
+    ],
+    ids=["by account", "by namespace"],
+)
+async def test_a_caller_cannot_reach_a_peer_that_its_egress_policy_forbids(tmp_path, refusals):
+    async with running(tmp_path, refusals=refusals) as reached:
+        assert await reached(STABLE) == {"v1"}
+        assert await reached(STABLE, caller=INGRESS) == 403
+        assert await reached(FOR_WAYPOINT, GUARDED, INGRESS) == 403
+        assert (
+            await reached(STABLE, caller=INGRESS, headers={"x-istio-source": "gateway", CLOSED_HEADER: ","})
+            == 403
+        )

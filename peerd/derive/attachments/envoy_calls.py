@@ -54,7 +54,7 @@ def _of_istiods(_ctx: Context, _key: str, flags: IstiodFlags) -> tuple[str, ...]
 
 def _of_attached(_ctx: Context, name: str, obj: Attached) -> tuple[str, ...] | None:
     kind, _, key = name.partition("/")
-    text = " ".join(_texts(obj)).lower()
+    text = all_text(obj)
     if (
         key == str(ALL_UNREADABLE)
         or kind == "WasmPlugin"
@@ -62,6 +62,11 @@ def _of_attached(_ctx: Context, name: str, obj: Attached) -> tuple[str, ...] | N
     ):
         return (_ANY,)
     return _hosts(text)
+
+
+def all_text(obj: Attached) -> str:
+    """Return the keys and texts of an object's spec as one text in lower case."""
+    return " ".join(_texts(obj)).lower()
 
 
 def _texts(obj: Attached) -> Iterator[str]:

@@ -4,13 +4,13 @@ A route names a Gateway, of Istio's API or of the Gateway API, and that Gateway 
 are named `<kind>/<namespace>/<name>`.
 """
 
-from collections.abc import Container
+from collections.abc import Iterable
 
-from peerd.derive.attachments.routes import named_gateways, read_traffic_object
+from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.given import Given
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels, Selection, SelectorIndex, freeze
-from peerd.derive.local.pod_facts import PodFacts
+from peerd.derive.local.pod_facts import PodFacts, PodShape
 from peerd.derive.local.waypoints import MANAGED_GATEWAYS
 from peerd.model import keys
 from peerd.model.kube.attached import ISTIO_GATEWAY, Attached
@@ -32,18 +32,11 @@ class GatewayPods(Record, frozen=True, order=True):
         return f"{self.namespace}/{self.workload}"
 
 
-class _Route(Record, frozen=True):
-    name: str
-    gateways: tuple[str, ...]
-    leads_to: tuple[str, ...]  # each backend as `host` and as `host:port`, and its delegates
-
-
 class Ingresses:
     """`pods` has all gateways that run."""
 
-    def __init__(self, engine: Engine, given: Given) -> None:
+    def __init__(self, engine: Engine, given: Given, routes: Collection[str, TrafficObject]) -> None:
         self._inputs = inputs = given.inputs
-        self._domain = given.settings.domain
         self.pods = engine.distinct("running gateways of Istio", (inputs.pods,), _gateway_pods)
         selectors = (
             engine.derive("selectors of Istio's Gateways", inputs.istio_gateways, _istio_selector),
@@ -52,17 +45,16 @@ class Ingresses:
         self._selecting = SelectorIndex(engine, "Gateways by selector", selectors, lambda pair: pair[1])
         served = engine.derive_many("Gateways of running gateways", self.pods, self._gateways_of)
         self._by_gateway = engine.index("running gateways by Gateway", served, lambda key, _pods: [key[0]])
-        routes = engine.derive("routes of gateways", inputs.attached, self._route)
-        self._routes = engine.index("routes of gateways by backend", routes, lambda _k, route: route.leads_to)
+        self._routes = engine.index("routes of gateways by backend", routes, _leads_to)
 
-    def that_route_to(
-        self, ctx: Context, host: str, namespaces: Container[str] | None = None
-    ) -> set[GatewayPods]:
-        """Return the gateways that have a route to *host*. *namespaces* limits whose routes count."""
-        routes = ctx.find(self._routes, host)
-        direct = [to for to in routes if namespaces is None or to.name.split("/")[1] in namespaces]
-        delegating = (above for route in direct for above in ctx.find(self._routes, route.name))
-        gateways = sorted({gateway for route in (*direct, *delegating) for gateway in route.gateways})
+    def that_route_to(self, ctx: Context, host: str) -> set[GatewayPods]:
+        """Return the gateways that have a route to *host*."""
+        return self.that_run(
+            ctx, sorted({to for route in ctx.find(self._routes, host) for to in route.gateways})
+        )
+
+    def that_run(self, ctx: Context, gateways: Iterable[str]) -> set[GatewayPods]:
+        """Return the Pods that these *gateways* select."""
         return {pods for gateway in gateways for pods in ctx.find(self._by_gateway, gateway)}
 
     def _selectors(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, tuple[str, Selection]]:
@@ -87,19 +79,17 @@ class Ingresses:
             for gateway, _ in self._selecting.find(ctx, namespace, dict(pods.labels))
         }
 
-    def _route(self, _ctx: Context, name: str, route: Attached) -> _Route | None:
-        kind, gateways = name.partition("/")[0], tuple(named_gateways(route))
-        is_delegate = kind == "VirtualService" and not route.spec.get("hosts")
-        if not gateways and not is_delegate:
-            return None
-        backends = read_traffic_object(kind, route, self._domain).backends
-        delegates = (
-            f"{kind}/{to.get('namespace') or route.metadata.namespace}/{to.get('name')}"
-            for rule in route.spec.get("http", ())
-            if (to := rule.get("delegate"))
-        )
-        hosts = (each for to in backends if to.weight for each in (to.host, f"{to.host}:{to.port}"))
-        return _Route(name, gateways, tuple(sorted({*hosts, *delegates})))
+
+def _leads_to(_key: str, route: TrafficObject) -> list[str]:
+    """Return each backend of a gateway's route as `host` and as `host:port`."""
+    backends = route.backends if route.gateways else ()
+    return sorted({each for to in backends if to.weight for each in (to.host, f"{to.host}:{to.port}")})
+
+
+def runs_envoy(shape: PodShape) -> bool:
+    """Return whether these Pods are a waypoint or any other gateway."""
+    labels = dict(shape.labels)
+    return keys.GATEWAY_NAME in labels or (_ENVOY_METRICS in shape.ports and keys.TLS_MODE not in labels)
 
 
 def _gateway_pods(pod: PodFacts) -> list[GatewayPods]:

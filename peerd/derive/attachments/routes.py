@@ -103,8 +103,16 @@ class TrafficObject(Record, frozen=True):
     names_network: bool = False  # it selects or prefers a network by its name
     renews_connections: bool = False  # it limits the requests on one connection
     delegates: tuple[str, ...] = ()  # the objects with its other rules, which `digest` does not cover
+    delegate_for: tuple[str, ...] = ()  # of a delegate: the namespaces whose roots may use it, or `*`
+    root_targets: tuple[Place, ...] = ()  # of a delegate: the `targets` of its roots (delegates.py)
+    has_foreign_root: bool = False  # another team has chosen its `gateways`
     mirrors: tuple[str, ...] = ()  # the hosts that get copies of its requests
+    mirrored_subsets: tuple[tuple[str, str], ...] = ()  # these hosts, each with the subset that gets them
     changes: int = 0  # the RequestParts that it rewrites
+
+    @property
+    def namespace(self) -> str:
+        return self.key.partition("/")[0]
 
     @property
     def destinations(self) -> set[str]:
@@ -178,6 +186,10 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
     if kind == "VirtualService":
         gateways = set(spec.get("gateways") or ["mesh"])
         hosts = spec.get("hosts", ()) if "mesh" in gateways else ()
+        mirrors = [
+            (full_host(to["host"], namespace, domain), to.get("subset", "")) for to in _istio_mirrors(spec)
+        ]
+        visible = () if spec.get("hosts") else spec.get("exportTo") or ["*"]
         targets = dict.fromkeys(
             Place(HOSTNAME, namespace, full_host(each, namespace, domain)) for each in hosts
         )
@@ -194,7 +206,9 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
                 for rule in spec.get("http", ())
                 if (to := rule.get("delegate"))
             ),
-            mirrors=tuple(full_host(host, namespace, domain) for host in _istio_mirrors(spec)),
+            delegate_for=tuple(namespace if each == "." else each for each in visible),
+            mirrors=tuple(host for host, _ in mirrors),
+            mirrored_subsets=tuple(to for to in mirrors if to[1]),
             changes=union_of(_istio_changes(spec)),
         )
     if "parentRefs" not in spec:
@@ -222,10 +236,10 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
     )
 
 
-def _istio_mirrors(spec: _Tree) -> Iterator[str]:
+def _istio_mirrors(spec: _Tree) -> Iterator[_Tree]:
     for rule in spec.get("http", ()):
         copies = rule.get("mirror"), *(each.get("destination") for each in rule.get("mirrors", ()))
-        yield from (to["host"] for to in copies if to)
+        yield from filter(None, copies)
 
 
 def _istio_changes(spec: _Tree) -> Iterator[int]:

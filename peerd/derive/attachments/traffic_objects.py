@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from peerd.derive.attachments.delegates import with_roots
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.route_outlines import OutlineBuilder
 from peerd.derive.attachments.routes import TrafficObject, read_traffic_object
@@ -28,7 +29,8 @@ class TrafficObjects:
         self._domain = given.settings.domain
         self._mesh = given.mesh
         self._given, self._scoped = given, scoped
-        self._objects = objects = engine.derive("traffic objects", given.inputs.attached, self._read)
+        written = engine.derive("traffic objects", given.inputs.attached, self._read)
+        self.objects = objects = with_roots(engine, given.mesh, written)
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
         self._to_subsets = engine.index("routes by host of their subsets", objects, _hosts_of_subsets)
         self.ingress_routes = engine.index(
@@ -80,9 +82,9 @@ class TrafficObjects:
             return []
         owners = self._owners(ctx, info)
         routes = ctx.find(self.ingress_routes, info.service.hostname)
-        own = [route for route in routes if route.key.partition("/")[0] in owners]
+        own = [route for route in routes if route.namespace in owners and not route.has_foreign_root]
         owners += [gateway.split("/")[-2] for route in own for gateway in route.gateways]
-        return [each for each in objects if each.key.partition("/")[0] in owners]
+        return [each for each in objects if each.namespace in owners]
 
     def _owners(self, ctx: Context, info: ServiceInfo) -> list[str]:
         """Return the namespaces of a service and of its waypoints, and the root namespace."""
@@ -94,7 +96,7 @@ class TrafficObjects:
     def with_delegates(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
         """Return the objects for *host*, and the VirtualServices to which they delegate."""
         own = self.of(ctx, info, host)
-        others = (ctx.get(self._objects, f"VirtualService/{key}") for each in own for key in each.delegates)
+        others = (ctx.get(self.objects, f"VirtualService/{key}") for each in own for key in each.delegates)
         return [*own, *filter(None, others)]
 
     def of_ingresses(self, ctx: Context, host: str) -> tuple[TrafficObject, ...]:

@@ -61,7 +61,8 @@ class Departures:
 
     def _leaves_connections(self, before: _Backends, after: _Backends) -> bool:
         """Return whether the waypoint has changed, or a running workload has left its Service or group."""
-        if any(contradicts(group, after.groups.get(uid, group)) for uid, group in before.groups.items()):
+        moves = {(group, after.groups.get(uid, group)) for uid, group in before.groups.items()}
+        if any(contradicts(*move) for move in moves):
             return True
         return before.services != after.services or any(map(self._lives_on, {*before.uids} - {*after.uids}))
 
@@ -78,7 +79,7 @@ class Departures:
 
     def _backends(self, ctx: Context, name: str, services: tuple[str, ...]) -> _Backends:
         uids = tuple(uid for key in services for uid in ctx.find(self._ready, key))
-        return _Backends(services, uids, self._summaries.groups.by_workload(ctx, name, uids))
+        return _Backends(services, uids, self._summaries.groups.by_workload(ctx, name))
 
     def _stopping_pods(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> dict[str, bool]:
         return {pod.name: True for gateway in gateways for pod in ctx.find(self._stopping, str(gateway.key))}

@@ -2,9 +2,12 @@
 
 from collections.abc import Iterable, Mapping
 
+from msgspec.structs import replace
+
 from peerd.derive import labels
 from peerd.derive.attachments.routes import Area, TrafficObject, read_traffic_object
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.named_subsets import NamedSubsets
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
@@ -27,6 +30,7 @@ class LabelSubset(Record, frozen=True):
     labels: labels.Labels
     area: Area  # where the Pods must run, if it asks for that too
     is_sticky: bool
+    is_named: bool = False  # by a route of this cluster, for the hostname that was asked about
 
     def selects(self, pod_labels: Mapping[str, str]) -> bool:
         """Return whether a Pod with these labels belongs to the subset, wherever it runs."""
@@ -45,7 +49,7 @@ class LabelSubsets:
     """Finds the subsets by Pod labels that span clusters."""
 
     def __init__(self, engine: Engine, given: GivenNames) -> None:
-        self._given = given
+        self._given, self._named = given, NamedSubsets(engine, given)
         rules = engine.derive("rules with subsets by labels", given.inputs.attached, self._read)
         self._by_host = engine.index("such rules by host", rules, lambda _key, to: [to[0].targets[0].name])
         self._has_any = engine.distinct("whether any subset has labels", (rules,), lambda _: [ONLY])
@@ -66,7 +70,10 @@ class LabelSubsets:
             rules = [to for to in found if to.targets[0].name == host or to.targets[0].namespace in trusted]
         else:
             rules = self._given.global_services.traffic.from_owner(ctx, own, list(found))
-        return tuple(subset for rule in rules for subset in found[rule])
+        subsets = (subset for rule in rules for subset in found[rule])
+        return tuple(
+            replace(to, is_named=True) if self._named.has(ctx, host, to.name) else to for to in subsets
+        )
 
     def of_name(self, ctx: Context, name: GlobalName, own: ServiceInfo | None) -> tuple[LabelSubset, ...]:
         """Return the subsets of a shared hostname. *own* is the local service whose ordinary name it is."""

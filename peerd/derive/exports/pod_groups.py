@@ -20,11 +20,19 @@ from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.derive.workloads.endpoints import by_service, takes_names
-from peerd.limits import SUBSET_GROUPS, SUBSET_LABELS
+from peerd.limits import SUBSET_GROUPS, SUBSET_LABEL_BYTES, SUBSET_LABELS
 from peerd.model.address import Locality, Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, GatewayEndpoints
-from peerd.model.pod_groups import NO_GROUPS, VERSION, PodGroup, PodGroups, may_share, selector_of
+from peerd.model.pod_groups import (
+    NO_GROUPS,
+    VERSION,
+    PodGroup,
+    PodGroups,
+    indexed_bytes,
+    may_share,
+    selector_of,
+)
 from peerd.model.problems.subsets import SubsetProblem
 from peerd.model.record import Record, shared
 
@@ -37,13 +45,29 @@ class _Wanted(Record, frozen=True):
 
     @property
     def all_keys(self) -> list[str]:
-        """The label keys that peers need, before the limit applies."""
-        return list(dict.fromkeys((VERSION, *label_keys(self.subsets))))
+        """The label keys that peers need, before the limit applies. Those that a route needs come first."""
+        subsets = sorted(self.subsets, key=lambda subset: not subset.is_named)
+        return list(dict.fromkeys((VERSION, *label_keys(subsets))))
 
     @property
     def keys(self) -> tuple[str, ...]:
-        """The label keys that peers get."""
+        """The label keys that peers get, if the namespace has room for them."""
         return shared(tuple(sorted(self.all_keys[: SUBSET_LABELS.value])))
+
+
+class _Ready(Record, frozen=True):
+    """The ready Pods of one Service by all their labels, so that equal Pods are judged only once."""
+
+    wanted: _Wanted
+    pods: dict[Labels, list[Workload]]
+
+
+class _Cost(Record, frozen=True, order=True):
+    """What the labels of a Service cost the gateway. The Services of a namespace get room in this order."""
+
+    is_unnamed: bool
+    size: int
+    service: str
 
 
 class _Grouped(Record, frozen=True):
@@ -51,6 +75,7 @@ class _Grouped(Record, frozen=True):
 
     announced: PodGroups
     selectors: dict[bytes, str]  # of the announced Pods, by address
+    by_uid: dict[str, str]  # the selectors of all ready Pods
     kinds: frozenset[tuple[Labels, Locality]]
     problems: dict[str, Diagnostic]
 
@@ -67,24 +92,35 @@ class LocalPodGroups:
         of_shapes = engine.derive("services of Pods with a version", given.kinds.shapes, self._if_versioned)
         self._versioned = engine.distinct("services with versions", (of_shapes,), lambda keys: keys)
         wanted = engine.derive("services with groups", given.global_services.scoped, self._wanted)
-        self.keys = engine.derive("shared label keys", wanted, lambda _c, _k, to: to.keys)
         hosts = engine.distinct("hosts with groups", (wanted,), lambda to: [to.scoped.info.key])
         self._members = engine.index_parts(
             "workloads in groups", given.workloads, _hosts_of, by_service, wanted=hosts
         )
-        self._table = table = engine.derive("groups of Pods", wanted, self._group)
+        ready = engine.derive("ready Pods by labels", wanted, self._ready)
+        costs = engine.derive("costs of labels", ready, _cost)
+        by_namespace = engine.index(
+            "such costs by namespace", costs, lambda key, _to: [key.partition("/")[0]]
+        )
+        too_large = engine.derive_many("services with too large labels", by_namespace, _over_the_limit)
+        self.keys = engine.derive(
+            "shared label keys",
+            wanted,
+            lambda ctx, _key, to: (VERSION,) if ctx.same(too_large) else to.keys,
+            joined=(too_large,),
+        )
+        self._table = table = engine.derive("groups of Pods", ready, self._group, joined=(self.keys,))
         self.announced = engine.derive("announced groups", table, lambda _c, _k, to: to.announced)
         self.kinds = engine.derive("labels of ready Pods", table, lambda _c, _k, to: to.kinds or None)
         self.diagnostics = engine.derive_many("too many groups", table, lambda _c, _k, to: to.problems)
 
     def labels_of(self, ctx: Context, uid: str, keys: Sequence[str]) -> Labels:
         """Return those labels of a local Pod or WorkloadEntry that have one of *keys*, and may be shared."""
-        return shared(tuple(pair for pair in self._labels(ctx, uid) if pair[0] in keys and may_share(*pair)))
+        return shared(_with_keys(self._labels(ctx, uid), keys))
 
-    def by_workload(self, ctx: Context, service: str, uids: Iterable[str]) -> dict[str, str]:
-        """Return the selector of the group of each of these workloads, if the *service* has groups."""
-        keys = ctx.get(self.keys, service)
-        return {uid: selector_of(dict(self.labels_of(ctx, uid, keys)), keys) for uid in uids} if keys else {}
+    def by_workload(self, ctx: Context, service: str) -> dict[str, str]:
+        """Return the selector of the group of each ready workload by its uid, if the *service* has groups."""
+        grouped = ctx.get(self._table, service)
+        return grouped.by_uid if grouped else {}
 
     def add_to(
         self, engine: Engine, endpoints: Collection[str, GatewayEndpoints]
@@ -128,23 +164,31 @@ class LocalPodGroups:
         )
         return _Wanted(scoped, subsets) if subsets or ctx.get(self._versioned, info.key) is not None else None
 
-    def _group(self, ctx: Context, _key: str, wanted: _Wanted) -> _Grouped:
-        """Group a Service's ready Pods. Over the limit, keep the largest groups that a subset selects."""
-        info, keys, network = wanted.scoped.info, wanted.keys, self._given.mesh.of(ctx).network
-        ready = [
-            pod
-            for pod in ctx.find(self._members, info.key)
-            if pod.status is WorkloadStatus.HEALTHY or info.service.publishes_unready
-            if pod.weight and pod.services[0].ports
-        ]
-        pods: dict[Labels, list[Workload]] = defaultdict(list)
-        for pod in ready:
-            is_reached = pod.addresses and pod.network == network and takes_names(pod, pod.services[0])
-            if is_reached and (labels := self.labels_of(ctx, pod.uid, keys)):
-                pods[labels].append(pod)
+    def _ready(self, ctx: Context, _key: str, wanted: _Wanted) -> _Ready:
+        info, pods = wanted.scoped.info, defaultdict[Labels, list[Workload]](list)
+        takes_all, healthy = info.service.publishes_unready, WorkloadStatus.HEALTHY
+        for pod in ctx.find(self._members, info.key):
+            if (takes_all or pod.status is healthy) and pod.weight and pod.services[0].ports:
+                pods[self._labels(ctx, pod.uid)].append(pod)
+        return _Ready(wanted, pods)
 
-        def rank(labels: Labels) -> tuple[bool, int, Labels]:
-            return not any(to.selects(dict(labels)) for to in wanted.subsets), -len(pods[labels]), labels
+    def _group(self, ctx: Context, _key: str, ready: _Ready) -> _Grouped:
+        """Group a Service's ready Pods. Over the limit, keep the largest groups that a subset selects."""
+        wanted, keys, network = ready.wanted, ctx.same(self.keys) or (), self._given.mesh.of(ctx).network
+        info, pods, by_uid = wanted.scoped.info, dict[Labels, list[Workload]](), dict[str, str]()
+        for labels, equal in _by_keys(ready, keys).items():
+            by_uid |= dict.fromkeys([pod.uid for pod in equal], selector_of(dict(labels), keys))
+            reached = [
+                to
+                for to in equal
+                if to.addresses and to.network == network and takes_names(to, to.services[0])
+            ]
+            if labels and reached:
+                pods[labels] = reached
+
+        def rank(labels: Labels) -> tuple[bool, bool, int, Labels]:
+            subsets = [to for to in wanted.subsets if to.selects(dict(labels))]
+            return not any(to.is_named for to in subsets), not subsets, -len(pods[labels]), labels
 
         groups, selectors = [], dict[bytes, str]()
         for labels in sorted(sorted(pods, key=rank)[: SUBSET_GROUPS.value]):
@@ -155,15 +199,55 @@ class LocalPodGroups:
             selectors |= dict.fromkeys(addresses, selector_of(dict(labels), keys))
         if not wanted.subsets:
             return _Grouped(
-                PodGroups(keys, tuple(groups)) if groups else NO_GROUPS, selectors, frozenset(), {}
+                PodGroups(keys, tuple(groups)) if groups else NO_GROUPS, selectors, by_uid, frozenset(), {}
             )
-        kinds = frozenset((self._labels(ctx, pod.uid), pod.locality or Locality()) for pod in ready)
-        is_cut = len(groups) < len(pods) or len(keys) < len(wanted.all_keys)
-        limits = SUBSET_LABELS.value, SUBSET_GROUPS.value
-        problems = keyed(
-            [SubsetProblem.TooManyPodGroups(info.where, ATTACHED_FIELD, *limits)] if is_cut else []
+        kinds = frozenset(
+            (to, pod.locality or Locality()) for to, equal in ready.pods.items() for pod in equal
         )
-        return _Grouped(PodGroups(keys, tuple(groups)), selectors, kinds, problems)
+        problems = []
+        if len(groups) < len(pods) or len(wanted.keys) < len(wanted.all_keys):
+            limits = SUBSET_LABELS.value, SUBSET_GROUPS.value
+            problems.append(SubsetProblem.TooManyPodGroups(info.where, ATTACHED_FIELD, *limits))
+        if keys != wanted.keys:
+            problems.append(
+                SubsetProblem.SubsetLabelsTooLarge(info.where, ATTACHED_FIELD, SUBSET_LABEL_BYTES.name)
+            )
+        return _Grouped(PodGroups(keys, tuple(groups)), selectors, by_uid, kinds, keyed(problems))
+
+
+def _with_keys(labels: Labels, keys: Sequence[str]) -> Labels:
+    return tuple(pair for pair in labels if pair[0] in keys and may_share(*pair))
+
+
+def _by_keys(ready: _Ready, keys: Sequence[str]) -> dict[Labels, list[Workload]]:
+    """Return the Pods by their labels with these *keys*."""
+    pods = defaultdict[Labels, list[Workload]](list)
+    for labels, equal in ready.pods.items():
+        pods[shared(_with_keys(labels, keys))] += equal
+    return pods
+
+
+def _cost(_ctx: Context, key: str, ready: _Ready) -> _Cost | None:
+    """Return what a Service's labels cost, unless it has only `version`, which is short."""
+    wanted = ready.wanted
+    if (keys := wanted.keys) == (VERSION,):
+        return None
+    size = sum(
+        len(pods) * indexed_bytes(selector_of(dict(to), keys)) for to, pods in _by_keys(ready, keys).items()
+    )
+    is_unnamed = not any(subset.is_named for subset in wanted.subsets)
+    return _Cost(is_unnamed, size * len(wanted.scoped.info.service.ports), key)
+
+
+def _over_the_limit(_ctx: Context, _namespace: str, costs: tuple[_Cost, ...]) -> dict[str, bool]:
+    """Return the Services of a namespace whose labels have no room in the gateway."""
+    room, left_out = SUBSET_LABEL_BYTES.value, {}
+    for cost in sorted(costs):
+        if cost.size <= room:
+            room -= cost.size
+        else:
+            left_out[cost.service] = True
+    return left_out
 
 
 def _hosts_of(_uid: str, workload: Workload) -> Iterable[str]:

@@ -47,6 +47,7 @@ class _Needs(NamedTuple):
 
     spreading: bool
     subsets: bool
+    groups: bool  # a route names a subset, so peers behind gateways need labels too
 
 
 _PURPOSES = tuple(_PodPurpose)  # a loop over the class itself is slow
@@ -83,7 +84,9 @@ class MirrorSizes:
     def _needs(self, ctx: Context, wanted: LoadAssignment) -> _Needs:
         """Return what later stages may add to this hostname's mirrors. A global name has entries instead."""
         name, is_called = wanted.name, ctx.same(self._called_by_envoys) is not None
-        return _Needs(name.is_ordinary and is_called, name.is_ordinary and bool(name.subsets))
+        return _Needs(
+            name.is_ordinary and is_called, name.is_ordinary and bool(name.subsets), name.has_named_subsets
+        )
 
     def _within_limit(self, ctx: Context, _key: str, wanted: LoadAssignment) -> LoadAssignment:
         """Return a hostname's assignment, computed again with fewer Pods if a mirror is over its limit."""
@@ -137,7 +140,7 @@ def _pod_counts(peer: PeerAssignment, needs: _Needs) -> tuple[int, int, int, int
     if peer.is_direct:
         labelled = max(len(peer.pods), peer.ready_pods)  # a standby can be a subset's last resort
     else:
-        labelled = len(service.groups.groups) * (1 + for_spreading)
+        labelled = len(service.groups.groups) * (1 + for_spreading) if needs.groups else 0
     weight = max(peer.weight, peer.envoy.weight)
     return (
         peer.min_pods - len(peer.hop.retry_identities) + for_sidecars + for_envoys,

@@ -33,6 +33,7 @@ class Group(Record, frozen=True, order=True):
     shape: PodShape
     workload: str
     is_ambient: bool
+    account: str
 
 
 class PeerEnds(Record, frozen=True):
@@ -167,7 +168,9 @@ class Ends:
 
 
 def _groups(pod: PodFacts) -> Iterable[Group]:
-    return () if pod.terminating or pod.host_network else (Group(pod.shape, pod.workload_name, pod.captured),)
+    if pod.terminating or pod.host_network:
+        return ()
+    return (Group(pod.shape, pod.workload_name, pod.captured, pod.service_account),)
 
 
 def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[str]:

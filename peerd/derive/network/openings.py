@@ -8,12 +8,14 @@ from typing import Any
 
 import msgspec
 
+from peerd.derive.network.ends import GATEWAY
 from peerd.derive.network.rules import NAMESPACE_NAME, Direction, Drop, End
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import GATEWAY_NAME
 from peerd.model.printable import some
 from peerd.model.problems.base import Problem
 from peerd.model.record import Record
+from peerd.model.subset_addresses import SUBSET_PORTS
 
 _NAMING = ("app", "k8s-app", *(f"app.kubernetes.io/{key}" for key in ("name", "instance", "component")))
 _CHANGING = ("-hash", "-uid", "-index", "pod-name", "job-name", "version", "revision", "generation")
@@ -39,7 +41,7 @@ def find_openings(drops: Iterable[Drop]) -> list[Opening]:
     groups: dict[tuple[object, ...], list[Drop]] = defaultdict(list)
     for drop in drops:
         keys = tuple(each.key for each in drop.policies)
-        groups[drop.direction, drop.port, keys, *_lasting_labels(drop.ends[0]).items()].append(drop)
+        groups[drop.direction, _ports(drop), keys, *_lasting_labels(drop.ends[0]).items()].append(drop)
     return [
         Opening(
             some(sorted(str(each.key) for each in group[0].policies)),
@@ -50,6 +52,19 @@ def find_openings(drops: Iterable[Drop]) -> list[Opening]:
         )
         for group in groups.values()
     ]
+
+
+def _ports(drop: Drop) -> str:
+    """Return the `ports` of the rule that allows a connection, or "" for all.
+
+    Each new version takes another port of our gateway. EKS judges egress by the Service's port, which differs
+    from the Pod's, and then ignores `endPort`.
+    """
+    if drop.destination.name != GATEWAY or drop.port not in SUBSET_PORTS or not drop.source.namespace:
+        return f"[{{port: {drop.port}, protocol: TCP}}]"
+    if drop.direction is Direction.EGRESS:
+        return ""
+    return f"[{{port: {SUBSET_PORTS[0]}, endPort: {SUBSET_PORTS[-1]}, protocol: TCP}}]"
 
 
 def _manifest(drops: Sequence[Drop]) -> str:
@@ -66,12 +81,13 @@ def _manifest(drops: Sequence[Drop]) -> str:
         f"  podSelector: {json.dumps(selector)}",
         f"  policyTypes: [{direction}]",
         f"  {direction.lower()}:",
-        f"    - ports: [{{port: {first.port}, protocol: TCP}}]",
     ]
+    if ports := _ports(first):
+        spec.append(f"    - ports: {ports}")
     field = "to" if direction is Direction.EGRESS else "from"
     if all(each.namespace or (each.ranges and each.has_lasting_ranges) for each in others):
         peers = sorted({json.dumps(peer) for each in others for peer in _peers(each)})
-        spec += [f"      {field}:", *(f"        - {peer}" for peer in peers)]
+        spec += [f"      {field}:" if ports else f"    - {field}:", *(f"        - {peer}" for peer in peers)]
     else:
         spec.append(
             f"      # The addresses are not known. If you know their ranges, list them under `{field}`."

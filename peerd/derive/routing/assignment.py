@@ -110,6 +110,11 @@ class NameFacts(Record, frozen=True):
         return rule in self.attached_rules or rule.key.partition("/")[0] in trusted
 
     @property
+    def has_named_subsets(self) -> bool:
+        """Whether a route names one of the `subsets`. Until then, they must change no weight."""
+        return any(subset.is_named for subset in self.subsets)
+
+    @property
     def needs_peer_assignments(self) -> bool:
         """Whether the peers' endpoints and weights must be computed for this hostname.
 

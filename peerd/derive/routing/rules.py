@@ -278,7 +278,7 @@ def _shrink_standby_weights(name: NameFacts, peers: list[PeerAssignment]) -> lis
     )
     if not is_preferred or any(rule.chooses_cluster for rule in name.traffic_rules or name.attached_rules):
         return peers  # a DestinationRule can replace the preference in Envoys, or eject our Pods
-    if name.subsets:
+    if name.has_named_subsets:
         return peers  # a subset may have no local Pod
     far = {peer.link: peer for peer in peers if not peer.is_direct}
     min_pods = {link: peer.min_pods for link, peer in far.items()}

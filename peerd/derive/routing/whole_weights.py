@@ -84,7 +84,7 @@ def _minimum_weights(
         return (
             min(total_weight(peer.pods), max_mirrored_pods(0))
             if has_sidecars
-            or name.subsets
+            or name.has_named_subsets
             or splitting_rule(name, peer)
             or (name.is_ordinary and peer.facts.imported.service.renewed_parts)
             else 0

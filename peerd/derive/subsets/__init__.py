@@ -11,5 +11,8 @@ another network, has the weight 3, and announces two Pods with `version=v1` and 
    (derive/mirrors/subset_endpoints.py).
 5. East's gateway sends the tunnels for each address to west's, and asks for the group (gateway_routes.py).
 
+Steps 3 and 4 wait until a route names one of the subsets. The gateway refuses callers whose egress policies
+forbid west (egress.py).
+
 Pods on our own network need no address, only their labels. status.py says why a subset lacks a peer.
 """

@@ -19,7 +19,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.subsets.records import Obstacle, SubsetAddress
-from peerd.limits import SUBSET_ADDRESSES
+from peerd.limits import SUBSET_ADDRESS_SHARE, SUBSET_ADDRESSES
 from peerd.model.address import parse_ip
 from peerd.model.federation import NetworkGateway
 from peerd.model.gateway_config import GatewayListener, ListenerKind, is_older_envoy
@@ -27,10 +27,9 @@ from peerd.model.keys import GATEWAY_NAME, SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 from peerd.model.routing import Health
-from peerd.model.subset_addresses import FIRST_SUBSET_PORT, decode_reservations, subset_service
+from peerd.model.subset_addresses import SUBSET_PORTS, decode_reservations, subset_service
 
 _CHECK = "let an operator run peerd check"
-_PORTS = range(FIRST_SUBSET_PORT, FIRST_SUBSET_PORT + SUBSET_ADDRESSES.value)
 
 
 class _Address(Record, frozen=True):
@@ -44,7 +43,7 @@ class SubsetAddresses:
     """Keeps the addresses in `reserved`, by a Service's `<namespace>/<name>` and a link.
 
     Under `ONLY`, `gateway` has the Gateway that can carry subsets. While it has an address, `callers` says
-    who may use that, and `replicas` has its ready Pods.
+    who may use that, `replicas` has its ready Pods, and `links` has the peers that it leads to.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads, hop: HopLinks) -> None:
@@ -56,6 +55,9 @@ class SubsetAddresses:
         every = engine.index("all addresses for subsets", addresses, lambda _k, _to: [ONLY])
         reservations = engine.derive_many("reservations of addresses", services, _reservations)
         self.reserved = engine.index("addresses by Service and link", reservations, lambda key, _: [key[:2]])
+        links = engine.derive("links of reservations", self.reserved, lambda _c, key, _to: key[1])
+        distinct = engine.distinct("links with addresses", (links,), lambda link: [link])
+        self.links = engine.index("all links with addresses", distinct, lambda _k, _link: [ONLY])
         self.listeners = engine.derive_many("listeners for subsets", addresses, self._listeners)
         self.callers = engine.derive(
             "callers of subsets",
@@ -80,24 +82,25 @@ class SubsetAddresses:
             return Obstacle(
                 "this cluster has no east-west gateway that can carry subsets",
                 f"let peerd run one with Envoy 1.{OLDEST_ENVOY} or later, and keep its ports"
-                f" {_PORTS[0]} to {_PORTS[-1]} free",
+                f" {SUBSET_PORTS[0]} to {SUBSET_PORTS[-1]} free",
             )
         return Obstacle(
             "our east-west gateway has no address for these Pods yet",
-            f"if this lasts, see the status of that Gateway, and the limit {SUBSET_ADDRESSES.name}",
+            f"if this lasts, see the status of that Gateway, and the limits {SUBSET_ADDRESSES.name} and"
+            f" {SUBSET_ADDRESS_SHARE.name}",
         )
 
     def _usable_gateway(self, _ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> Gateway | None:
         """Return our first gateway, if it can carry subsets. Peers know the identity of no other."""
         first = gateways[0]
-        has_conflict = any(port(first) in _PORTS for port in (hbone_port, exposed_port, sidecar_port))
+        has_conflict = any(port(first) in SUBSET_PORTS for port in (hbone_port, exposed_port, sidecar_port))
         is_old = is_older_envoy(self._given.settings.envoy_image, OLDEST_ENVOY)
         return first if is_own(first) and not has_conflict and not is_old else None
 
     def _services(self, ctx: Context, _key: str, gateway: Gateway) -> dict[int, _Address]:
         """Return the gateway's Services for subsets by number, if they lead to the right port."""
         meta, found = gateway.metadata, {}
-        for number, target in enumerate(_PORTS):
+        for number, target in enumerate(SUBSET_PORTS):
             service = ctx.get(
                 self._given.inputs.services, f"{meta.namespace}/{subset_service(meta.name, number)}"
             )
@@ -143,7 +146,8 @@ class SubsetAddresses:
             return None
         return Obstacle(
             f"our gateway {key} does not answer probes at {address_text(silent[0])}",
-            f"allow connections to the ports {_PORTS[0]} to {_PORTS[-1]} of its Pods, or {_CHECK}",
+            f"allow connections to the ports {SUBSET_PORTS[0]} to {SUBSET_PORTS[-1]} of its Pods,"
+            f" or {_CHECK}",
             allows_last_resort=address.gateway not in silent,
         )
 

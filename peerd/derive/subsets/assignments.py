@@ -21,6 +21,8 @@ from peerd.derive.routing.ranks import BLOCKED, rank_of
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import split_weight
 from peerd.derive.subsets.addresses import SubsetAddresses
+from peerd.derive.subsets.callers import SubsetCallers
+from peerd.derive.subsets.egress import SubsetEgress
 from peerd.derive.subsets.obstacles import SubsetObstacles
 from peerd.derive.subsets.records import Member, Obstacle, PeerMembers, SubsetAssignment
 from peerd.model.address import Port, Workload, WorkloadStatus
@@ -51,6 +53,8 @@ class SubsetAssignments:
     ) -> None:
         self._given, self._tables = given, tables
         self.addresses = SubsetAddresses(engine, given, tables.hop.links)
+        self.egress = SubsetEgress(engine, tables, self.addresses)
+        self._callers = SubsetCallers(engine, given, tables)
         names = engine.filter(
             "names with subsets", (assignments,), lambda to: bool(to.name.subsets and to.peers)
         )
@@ -80,7 +84,9 @@ class SubsetAssignments:
     def _assign(self, ctx: Context, key: str, whole: LoadAssignment) -> SubsetAssignment:
         """Return the members of each peer, with their weights in Envoys."""
         name, network = whole.name, self._given.mesh.of(ctx).network
-        judge = SubsetObstacles(ctx, self._given, self._tables, key, name)
+        judge = SubsetObstacles(
+            ctx, self._given, self._tables, key, name, callers=self._callers, egress=self.egress
+        )
         kinds = ctx.get(self._tables.exports.groups.kinds, name.service)
         local = frozenset(
             subset
@@ -102,13 +108,13 @@ class SubsetAssignments:
             if subset.name in routed and not has_endpoint:
                 chosen = self._last_resort(ctx, key, subset, peers)
                 peers = [_with_subset(to, subset) if to.peer.link in chosen else to for to in peers]
-        if not (name.is_ordinary or name.serves_locally or any(peer.is_direct for peer in whole.peers)):
+        has_others = name.is_ordinary or name.serves_locally or any(peer.is_direct for peer in whole.peers)
+        if judge.named and not has_others:
             # Two writes are not atomic. So all peers count twice, and no WorkloadEntry has to go.
             peers = [replace(to, rest=to.rest + _envoy_weight(name, to.peer)) for to in peers]
         replicas = " ".join(to.value for to in ctx.find(self.addresses.replicas, ONLY))
-        ports = sorted({to.address.port for peer in peers for to in peer.members if to.address and to.weight})
         return SubsetAssignment(
-            whole, tuple(peers), local, xxh32_hexdigest(replicas.encode()), judge.needed_openings(ports)
+            whole, tuple(peers), local, xxh32_hexdigest(replicas.encode()), judge.needed_openings(peers)
         )
 
     def _on_our_network(
@@ -135,10 +141,14 @@ class SubsetAssignments:
     def _behind_gateway(
         self, ctx: Context, name: NameFacts, peer: PeerAssignment, judge: SubsetObstacles
     ) -> PeerMembers:
-        """Return a member for each group of a peer's Pods that our subsets can tell apart."""
+        """Return a member for each group of a peer's Pods that our subsets can tell apart.
+
+        Until a route names a subset, the groups only reserve their addresses, so that it need not wait.
+        """
         announced, of_peer = peer.facts.imported.service.groups, _worst(*judge.of_peer(peer))
-        subsets = (subset for subset in name.subsets if subset.area.cluster in {"", peer.cluster})
+        subsets = [subset for subset in name.subsets if subset.area.cluster in {"", peer.cluster}]
         keys = set(announced.keys).intersection(label_keys(subsets))
+        is_spare = keys.isdisjoint(label_keys(subset for subset in subsets if subset.is_named))
         reserved = ctx.find(self.addresses.reserved, (name.service, peer.link))
         addresses = {address.selector: address for address in reversed(reserved)}
         groups, wanted = defaultdict[str, list[PodGroup]](list), set()
@@ -154,7 +164,7 @@ class SubsetAssignments:
         whole = _envoy_weight(name, peer)
         total = max(1, peer.ready_pods, sum(group.healthy for group in announced.groups))
         kinds, members = ctx.get(self._tables.exports.groups.kinds, name.service) or (), []
-        for selector, equal in groups.items():
+        for selector, equal in () if is_spare else groups.items():
             address, pods = addresses.get(selector), sum(group.healthy for group in equal)
             dropped = judge.of_network_policies(peer, address) if address else None
             obstacle = _worst(of_peer, dropped, self.addresses.obstacle(ctx, address))
@@ -168,13 +178,15 @@ class SubsetAssignments:
                 obstacle=obstacle,
                 has_local_equal=any(labels.contains(dict(pod), shown) for pod, _ in kinds),
                 keeps_locality=(peer.envoy.entry or peer.envoy).keeps_locality
-                or any(to.area.region or to.area.zone for to in name.subsets),
+                or any(to.area.region or to.area.zone for to in judge.named),
             )
             members.append(member)
         rest = max(0, whole - sum(member.weight for member in members))
         skipping = tuple(map(str, judge.skipping_routes(peer)))
         needed = tuple(sorted(wanted)) if _is_possible(of_peer) else ()
-        return PeerMembers(peer, tuple(members), rest, reserved, needed, judge.only_for(peer), skipping)
+        return PeerMembers(
+            peer, tuple(members), rest, reserved, needed, judge.only_for(peer), skipping, is_spare
+        )
 
     def _last_resort(
         self, ctx: Context, key: str, subset: LabelSubset, peers: Sequence[PeerMembers]

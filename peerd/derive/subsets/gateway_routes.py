@@ -9,9 +9,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.subsets.assignments import SubsetAssignments
 from peerd.derive.subsets.records import PeerMembers, SubsetAssignment
 from peerd.model.hop import HopTarget
-from peerd.model.subset_addresses import RemoteGroup, SubsetRoute
-
-_TARGET = "subsets/"  # the local hop has its own targets, which come and go with its annotation
+from peerd.model.subset_addresses import RemoteGroup, SubsetRoute, subset_target
 
 
 class SubsetGatewayRoutes:
@@ -42,18 +40,18 @@ class SubsetGatewayRoutes:
             return {}
         network = remote_network(link, ctx.get(given.inputs.views, key))
         gateways = healthiest(given.gateways.present(ctx, key, network))
-        return {_TARGET + key: peer_upstream(ctx, key, gateways)} if gateways else {}
+        return {subset_target(key): peer_upstream(ctx, key, gateways)} if gateways else {}
 
 
 def _wanted(to: PeerMembers) -> list[RemoteGroup]:
     service = to.peer.facts.imported.service.resource_name
-    return [RemoteGroup(service, to.peer.link, selector) for selector in to.wanted]
+    return [RemoteGroup(service, to.peer.link, selector, to.is_spare) for selector in to.wanted]
 
 
 def _routes(_ctx: Context, key: str, subsets: SubsetAssignment) -> dict[str, tuple[SubsetRoute, ...]]:
     """Return a hostname's routes. They ignore health and weights, so they exist before Envoys need them."""
     routes = tuple(
-        SubsetRoute(address.port, _TARGET + to.peer.link, address.selector, to.only_for)
+        SubsetRoute(address.port, subset_target(to.peer.link), address.selector, to.only_for)
         for to in subsets.peers
         for address in to.addresses
         if to.peer.envoy.is_eligible

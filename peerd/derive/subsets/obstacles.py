@@ -1,19 +1,20 @@
 """Decides whether the subsets of a hostname may use a peer. If in doubt, they may not."""
 
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
 from peerd.derive.attachments.routes import Backend, TrafficObject
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context
-from peerd.derive.network.inbound import waypoint_pods
 from peerd.derive.network.openings import Opening, find_openings
 from peerd.derive.network.rules import Drop, End
 from peerd.derive.problems import some_of
 from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, NameFacts, PeerAssignment
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.traffic_distribution import localities_of
-from peerd.derive.subsets.records import Obstacle, SubsetAddress
+from peerd.derive.subsets.callers import SubsetCallers
+from peerd.derive.subsets.egress import SubsetEgress
+from peerd.derive.subsets.records import Obstacle, PeerMembers, SubsetAddress
 from peerd.limits import MIRROR_PODS, NETWORK_POLICY_DROPS
 from peerd.model.bridge import Way
 from peerd.model.keys import CLUSTER, INGRESS_USE_WAYPOINT
@@ -35,8 +36,18 @@ class SubsetObstacles:
     """Judges the peers of one hostname, during one run of a derivation."""
 
     def __init__(
-        self, ctx: Context, given: GivenWorkloads, tables: RoutingTables, key: str, name: NameFacts
+        self,
+        ctx: Context,
+        given: GivenWorkloads,
+        tables: RoutingTables,
+        key: str,
+        name: NameFacts,
+        *,
+        callers: SubsetCallers,
+        egress: SubsetEgress,
     ) -> None:
+        self._callers, self._egress = callers, egress
+        self.named = [subset for subset in name.subsets if subset.is_named]
         self._ctx, self._given, self._tables, self._name = ctx, given, tables, name
         self._host = key.partition("/")[2]
         scoped = ctx.get(given.global_services.scoped, name.service)
@@ -59,7 +70,7 @@ class SubsetObstacles:
                 f"its mirror has reached the limit {MIRROR_PODS.name}",
                 "share fewer Services or versions there",
             )
-        if not name.is_ordinary and any(subset.area.cluster for subset in name.subsets):
+        if not name.is_ordinary and any(subset.area.cluster for subset in self.named):
             yield Obstacle(
                 "istiod takes all endpoints of a global name for those of this cluster",
                 f"remove {CLUSTER} from the subsets, or call the Service by its ordinary name",
@@ -88,11 +99,14 @@ class SubsetObstacles:
             return ()
         return tuple(sorted(self._tables.exports.waypoint_identities(self._ctx, self._own)))
 
-    def needed_openings(self, ports: Iterable[int]) -> tuple[Opening, ...]:
-        """Return the NetworkPolicies that keep a caller of any team from these *ports* of our gateway."""
-        ctx, ends = self._ctx, self._tables.ends
-        callers = self._callers(None) if ends.has_policies(ctx) else ()
-        drops = (drop for port in ports for caller in callers for drop in self._drops(caller, port))
+    def needed_openings(self, peers: Iterable[PeerMembers]) -> tuple[Opening, ...]:
+        """Return the NetworkPolicies that keep a caller of any team from the groups that Envoys get."""
+        ways = [(each.peer, to.address) for each in peers for to in each.members if to.address and to.weight]
+        if not ways or not self._tables.ends.has_policies(self._ctx):
+            return ()
+        callers = self._callers.of(self._ctx, self._host, self._own, only_owners=False)
+        by_caller = (next(filter(None, (self._drops(to, *way) for way in ways)), ()) for to in callers)
+        drops = (drop for each in by_caller for drop in each)
         return tuple(find_openings(islice(drops, NETWORK_POLICY_DROPS.value)))
 
     def of_network_policies(self, peer: PeerAssignment, address: SubsetAddress) -> Obstacle | None:
@@ -102,16 +116,19 @@ class SubsetObstacles:
             return None
         relays = [relay for relay, _ in ends.gateways(ctx)]
         onward = [drop for relay in relays for to in theirs.gateways for drop in ends.drops(ctx, relay, *to)]
-        routes = self._from_owner(ctx.find(self._given.global_services.traffic.ingress_routes, self._host))
-        owners = {self._name.service.partition("/")[0], *(route.key.partition("/")[0] for route in routes)}
-        by_caller = [self._drops(caller, address.port) for caller in self._callers(owners)]
-        if (drop := next((drops[0] for drops in (onward, *by_caller) if drops), None)) is None:
+        # Another team's policy must not move the owner's subsets, and its route must fail nobody's calls.
+        is_owners = bool(self._from_owner([route for route, _ in self._routes]))
+        callers = self._callers.of(ctx, self._host, self._own, only_owners=is_owners)
+        by_caller = [self._drops(caller, peer, address) for caller in callers]
+        if not (drops := next(filter(None, (onward, *by_caller)), None)):
             return None
+        drop = drops[0]
         return Obstacle(
             f"NetworkPolicy {some_of(str(policy.key) for policy in drop.policies)} drops connections from"
             f" {drop.source.name} to port {drop.port} of {drop.destination.name}",
             "allow the connections for subsets that docs/platform/network-policies.md lists",
             allows_last_resort=not onward and not all(by_caller),
+            manifest=find_openings(drops)[0].manifest,
         )
 
     def _of_waypoint(self, peer: PeerAssignment) -> Iterator[Obstacle]:
@@ -151,7 +168,7 @@ class SubsetObstacles:
         }
         for rule in (*splitting, *naming):
             yield _by_place(rule, allows_last_resort=True)  # that rule needs the ordinary endpoint
-        for subset in name.subsets:
+        for subset in self.named:
             inside = {subset.area.has(place, peer.cluster, network) for place in localities_of(imported)}
             if len(inside) > 1 or subset.area.network == network:
                 yield _by_place(subset.rule, allows_last_resort=False)
@@ -178,25 +195,18 @@ class SubsetObstacles:
         if (own := self._own) is None:
             return False
         by_host = self._given.hostnames.by_host
-        parents = (info for target in route.targets for info in self._ctx.find(by_host, target.name))
+        targets = *route.targets, *route.root_targets
+        parents = (info for target in targets for info in self._ctx.find(by_host, target.name))
         by_ingress = route.has_ingress and not own.service.ingress_use_waypoint
         return by_ingress or any(not set(info.waypoints) <= set(own.waypoints) for info in parents)
 
-    def _drops(self, caller: End, port: int) -> list[Drop]:
-        """Return the dropped connections from a *caller* to a *port* of our gateway's Pods."""
+    def _drops(self, caller: End, peer: PeerAssignment, address: SubsetAddress) -> list[Drop]:
+        """Return what keeps a *caller* from an *address* of our gateway, or makes the gateway refuse it."""
         ctx, ends = self._ctx, self._tables.ends
-        return [drop for relay, _ in ends.gateways(ctx) for drop in ends.drops(ctx, caller, relay, port)]
-
-    def _callers(self, namespaces: Container[str] | None) -> list[End]:
-        """Return the Service's waypoint, and the ingress gateways that skip it by a route of *namespaces*."""
-        ctx, tables, own = self._ctx, self._tables, self._own
-        waypoints = list(waypoint_pods(ctx, tables.ends, tables.exports, own)) if own else []
-        if own and waypoints and own.service.ingress_use_waypoint:
-            return waypoints
-        ingresses = sorted(tables.ingresses.that_route_to(ctx, self._host, namespaces))
-        return waypoints + [
-            tables.ends.of_pods(ctx, to.namespace, to.workload, to.labels) for to in ingresses
+        drops = [
+            drop for relay, _ in ends.gateways(ctx) for drop in ends.drops(ctx, caller, relay, address.port)
         ]
+        return drops + self._egress.drops(ctx, caller, peer.link)
 
 
 def _names_network(rule: TrafficObject, network: str) -> bool:

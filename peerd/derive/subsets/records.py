@@ -36,6 +36,7 @@ class Obstacle(Record, frozen=True):
     cause: str
     remedy: str
     allows_last_resort: bool = False  # a subset that has no other endpoint still gets them
+    manifest: str = ""  # of a NetworkPolicy that removes it
 
 
 class Member(Record, frozen=True):
@@ -62,6 +63,7 @@ class PeerMembers(Record, frozen=True):
     wanted: tuple[str, ...] = ()  # the selectors that need an address
     only_for: tuple[str, ...] = ()  # as in SubsetRoute
     skipping_routes: tuple[str, ...] = ()  # they skip our waypoint, and so cannot go past the peer's
+    is_spare: bool = False  # no route needs its groups yet, so Envoys get only its ordinary endpoint
 
     def of(self, subset: LabelSubset) -> list[Member]:
         """Return the members that belong to *subset*, whether Envoys get them or not."""
@@ -81,7 +83,7 @@ class SubsetAssignment(Record, frozen=True):
     peers: tuple[PeerMembers, ...]
     local: frozenset[LabelSubset]  # those that have a ready local endpoint
     generation: str  # changes with our gateway's Pods, whose connections Envoys must then replace
-    openings: tuple[Opening, ...]  # that callers lack on their way to our gateway
+    openings: tuple[Opening, ...]  # that callers lack on their way through our gateway
 
 
 def spread_key(key: str, cluster: str, address: SubsetAddress) -> tuple[str, str]:

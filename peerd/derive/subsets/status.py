@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import Backend, TrafficObject
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -92,9 +94,10 @@ def _warnings(
     obstacles = {to.peer.cluster: obstacle for to in peers if (obstacle := _obstacle(to, subset))}
     if first := next(iter(obstacles.values()), None):
         clusters = some_of(cluster for cluster, obstacle in obstacles.items() if obstacle == first)
-        yield SubsetProblem.SubsetLacksPeer(
+        problem = SubsetProblem.SubsetLacksPeer(
             where, ATTACHED_FIELD, str(backend), clusters, first.cause, first.remedy
         )
+        yield replace(problem, manifest=first.manifest)
         return
     # A canary runs in one cluster first, so only the main backend of a rule needs a peer.
     is_main = any(

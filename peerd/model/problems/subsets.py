@@ -28,3 +28,7 @@ class SubsetProblem(Area):
         " and {groups} combinations of their values",
         "let the subsets of the DestinationRule select by fewer labels, which many Pods have in common",
     )
+    SubsetLabelsTooLarge = Warn[str](
+        "peers get only the label version of these Pods, because their namespace is at the limit {limit}",
+        "let the subsets of this namespace select by fewer or shorter labels",
+    )

@@ -15,6 +15,7 @@ from tests.support.builders.drafts import (
     Draft,
 )
 from tests.support.builders.kube_objects import HTTP
+from tests.support.rigs.subsets import naming
 
 PEERS = WEST, NORTH, NEAR
 _BOUND = {"istio.io/use-waypoint": "waypoint"}
@@ -96,7 +97,9 @@ def _fill(draft, chance):
                 ports={"http": drifting(8080, (8081,))},
             )  # fmt: skip
     if chance.random() < 0.25:
-        draft.add(EAST, "DestinationRule", "app", {"host": "app", **chance.choice(_RULES)})
+        draft.add(EAST, "DestinationRule", "app", {"host": "app", **(rule := chance.choice(_RULES))})
+        if "subsets" in rule:
+            draft.add(EAST, "VirtualService", "subsets", naming("app", rule["subsets"][:1]))
 
 
 def _revision(site, role):
@@ -119,6 +122,7 @@ def argo_subsets(draft, site):
     for subset in subsets:
         draft.pods(site, labels=subset["labels"])
     draft.add(site, "DestinationRule", "app", {"host": "app", "subsets": subsets})
+    draft.add(site, "VirtualService", "subsets", naming("app", subsets))
 
 
 def flagger(draft, site):

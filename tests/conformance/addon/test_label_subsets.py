@@ -9,12 +9,12 @@ from tests.support.builders.kube_objects import GLOBAL
 from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod
 from tests.support.rigs.bare_istiod.callers import INGRESS, SIDECAR, ZTUNNEL, AskedIstiod, Question, used
 from tests.support.rigs.drafted import Drafted, Stored
-from tests.support.rigs.subsets import SubsetGateway
+from tests.support.rigs.subsets import SubsetGateway, naming
 
 HOSTS = "app.shop.svc.cluster.local", "app.shop.mesh.internal"
 
 
-def _draft(*, has_rules):
+def _draft(*, has_routes):
     """The subsets repeat the Service's selector, and a ServiceEntry has that selector too."""
     draft = Draft("shop", 1)
     subsets = [{"name": name, "labels": {"app": "app", "version": name}} for name in ("v1", "v2", "v3")]
@@ -24,8 +24,10 @@ def _draft(*, has_rules):
         )
         for version in versions:
             draft.pods(site, labels={"version": version})
-        for host in HOSTS if has_rules else ():
+        for host in HOSTS:
             draft.add(site, "DestinationRule", host, {"host": host, "subsets": subsets})
+    for host in HOSTS if has_routes else ():
+        draft.add(EAST, "VirtualService", host, naming(host, subsets))
     draft.pods(EAST, app="client")
     spec = {
         "hosts": ["other.shop.example"],
@@ -42,14 +44,13 @@ def _draft(*, has_rules):
 @pytest.mark.timeout(600)
 def test_subsets_get_their_pods_while_istiod_runs(new_api_server, tmp_path):
     clusters, api = Drafted((WEST, NEAR)), new_api_server()
-    clusters.show(drafts := [_draft(has_rules=False)])
+    clusters.show(drafts := [_draft(has_routes=False)])
     stored, gateway = Stored(api), SubsetGateway(clusters.east)
     with ServedMirrors(clusters.east.mirrored) as mirrors:
         stored.show([*clusters.of_east(), mirrors.secret()])
         with AskedIstiod(api, tmp_path) as istiod:
             before = istiod.settled(drafts)
-            clusters.show(drafts := [_draft(has_rules=True)])
-            gateway.reserve()
+            clusters.show(drafts := [_draft(has_routes=True)])
             mirrors.show(clusters.east.mirrored)
             stored.show([*clusters.of_east(), mirrors.secret()])
             after = istiod.settled(drafts)
@@ -63,6 +64,8 @@ def test_subsets_get_their_pods_while_istiod_runs(new_api_server, tmp_path):
         return {to: round(100 * weight / weights.total()) for to, weight in weights.items()}
 
     for host in HOSTS:
+        unnamed = before[Question(host, 80, "", INGRESS)].paths
+        assert {gateway.route(f"{host}:80", path.address) for path in unnamed} == {None}
         assert reached(host, "v1") == {"v1": 100}
         assert reached(host, "v2") == {"v2": 50, "10.4.1.1": 50}
         assert reached(host, "") == {"v1": 40, "v2": 20, "10.4.1.1": 20, "10.4.1.2": 20}

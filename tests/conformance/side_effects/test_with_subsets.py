@@ -1,4 +1,4 @@
-"""In random meshes with subsets by version, another team's edit moves no request."""
+"""In random meshes, neither an unused subset nor another team's edit moves requests."""
 
 from collections import Counter
 from copy import deepcopy
@@ -10,7 +10,7 @@ from tests.conformance.side_effects import edits
 from tests.conformance.side_effects.clusters import ORDINARY, Clusters
 from tests.conformance.side_effects.meshes import Mesh
 from tests.support.builders.drafts import EAST
-from tests.support.rigs.subsets import SubsetGateway
+from tests.support.rigs.subsets import SubsetGateway, naming
 
 SUBSETS = [{"name": version, "labels": {"version": version}} for version in ("v1", "v2")]
 TO_V2 = [{"route": [{"destination": {"host": ORDINARY, "subset": "v2"}}]}]
@@ -69,10 +69,16 @@ def test_another_teams_edit_moves_no_request():
         mesh, random = Mesh(seed), Random(seed)
         mesh.has_hop = False
         for site in mesh.sites:
-            mesh.shop.add(site, "DestinationRule", "versions", {"host": "app", "subsets": SUBSETS})
             for pod in mesh.ready(site):
                 pod.labels.update(random.choice(SUBSETS)["labels"])
         clusters = WithSubsets(mesh)
+        clusters.show(mesh)
+        plain = clusters.endpoints()[ORDINARY, "Envoy"]
+        for site in mesh.sites:
+            mesh.shop.add(site, "DestinationRule", "versions", {"host": "app", "subsets": SUBSETS})
+        clusters.show(mesh)
+        assert clusters.endpoints()[ORDINARY, "Envoy"] == pytest.approx(plain), seed
+        mesh.shop.add(EAST, "VirtualService", "versions", naming("app", SUBSETS))
         clusters.show(mesh)
         before = clusters.endpoints()[ORDINARY, "Envoy"]
         with_groups += any(selector for _, selector in before)

@@ -177,6 +177,33 @@ def test_requests_spread_over_the_pods_of_a_version(both, protocol):
     assert max(load.by_pod(calls).values()) <= 2 * len(calls) / 4
 
 
+def test_the_first_route_to_a_subset_loses_no_request(both):
+    """East has no Pod, so the subset is empty until peerd has seen the route too."""
+    (east, west), host = both, ordinary(OPEN)
+    server = {"port": {"number": 80, "name": "http", "protocol": "HTTP"}, "hosts": [DOOR]}
+    door = istio("Gateway", OPEN, selector={f"{shop.GATEWAY_API}/gateway-name": "door"}, servers=[server])
+
+    def route(**subset):
+        http = [{"route": [{"destination": {"host": host, **subset}}]}]
+        return istio("VirtualService", OPEN, hosts=[DOOR], gateways=[OPEN], http=http)
+
+    with (
+        applied_in(both, shop.service(OPEN, EVERYWHERE, APP)),
+        east.applied(door, route(), rule(host, v1={"version": "v1"})),
+        west.applied(*versions(west, v1=1, v2=1)),
+        load.loading(east) as caller,
+    ):
+        run(west, v1=1, v2=1)
+        time.sleep(PUSH)
+        caller.begin([Way("http", f"{DOOR}:80", "any")], RATE)
+        began = time.monotonic()
+        east.apply(route(subset="v1"))
+        time.sleep(PUSH)
+        print(f"\n{summary(calls := caller.since(began))}", end="")
+        assert {*map(version_of, caller.watch(2))} == {"v1"}
+    assert not calls.failed()
+
+
 @pytest.mark.parametrize("role", ["east", "west"])
 def test_no_request_reaches_another_version_while_a_peerd_is_away(team, both, role):
     """Meanwhile v3 replaces west's v1, so requests to west may fail."""

@@ -45,3 +45,12 @@ class SubsetGateway:
     def gateway_of(self, route):
         """Return the `ip:port` of the peer's gateway to which a *route* leads."""
         return "{}:{}".format(*self._cluster.hop_targets[route.target].addresses[0])
+
+
+def naming(host, subsets):
+    """Return the spec of a VirtualService that names these *subsets*. No request takes it."""
+    shares = [{"destination": {"host": host, "subset": to["name"]}, "weight": 0} for to in subsets]
+    return {
+        "hosts": ["unused.example"],
+        "http": [{"route": [{"destination": {"host": host}, "weight": 100}, *shares]}],
+    }

@@ -1,117 +1,37 @@
 """A subset by Pod labels has the matching Pods of all clusters, and no others."""
 
-from collections import Counter
-
 import pytest
 
+from peerd.derive.exports import pod_groups
 from peerd.derive.mirrors import sizes
-from peerd.limits import MIRROR_PODS, SUBSET_GROUPS, SUBSET_LABELS
-from peerd.model.address import Locality, ip_text
+from peerd.gateway.envoy_clusters import encode_endpoints
+from peerd.limits import MIRROR_PODS, SUBSET_GROUPS, SUBSET_LABEL_BYTES, SUBSET_LABELS
 from peerd.model.changes import PortOverrideChange, ProbeChange
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror import MirrorPod, PortOverride
 from peerd.model.mode import RunMode
-from peerd.model.pod_groups import NO_GROUPS, wider_selectors
+from peerd.model.pod_groups import NO_GROUPS
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders import kube_objects
 from tests.support.builders.attached import SERVER, attached, labelled
 from tests.support.builders.drafts import running_gateway
-from tests.support.oracles.beside import objects
-from tests.support.oracles.istiod_model.envoys import Envoys
 from tests.support.rigs import two_waypoints
 from tests.support.rigs.addon import (
     BY_RULE,
     ORDINARY,
-    Addon,
     for_envoys,
-    for_ztunnels,
-    mirrors,
-    of_users,
-    ours,
 )
 from tests.support.rigs.clusters import gone, put_all
 from tests.support.rigs.routing import ADDRESSES, FAILING, HOST, SERVICE, change, notes
 from tests.support.rigs.subsets import SubsetGateway
 from tests.support.rigs.two_waypoints import conditions
+from tests.support.rigs.versions import VERSIONS, Versions, pod, pods, route, rule, said, waypoint_in
 from tests.support.rigs.worlds import finish
 
-CLUSTERS = "east", "west", "north"
-VERSIONS = {"v1": {"version": "v1"}, "v2": {"version": "v2"}}
 DISTRIBUTION = "networking.istio.io/traffic-distribution"
 everywhere = pytest.mark.parametrize("flat", [False, True], ids=["gateways", "flat"])
 by_both_names = pytest.mark.parametrize("host", [ORDINARY, HOST], ids=["ordinary", "global"])
-
-
-def pod(cluster, version, number, labels=None, **options):
-    """Its address tells its cluster and version."""
-    address = f"10.{CLUSTERS.index(cluster) + 1}.{version[1:]}.{number + 1}"
-    tree = kube_objects.pod(f"{version}-{number}", "reviews", address, node="", **options)
-    return labelled(tree, {"version": version} | (labels or {}))
-
-
-def pods(cluster, versions):
-    return put_all(*(pod(cluster, version, number) for number, version in enumerate(versions.split())))
-
-
-def rule(subsets=VERSIONS, host=ORDINARY, namespace="shop", **more):
-    listed = [{"name": name, "labels": labels, **more} for name, labels in subsets.items()]
-    return attached("DestinationRule", namespace=namespace, host=host, subsets=listed)
-
-
-def route(host=ORDINARY, namespace="shop", gateway="public", **weights):
-    backends = [{"destination": {"host": host, "subset": to}, "weight": n} for to, n in weights.items()]
-    return attached(
-        "VirtualService", gateway, namespace, hosts=[host], gateways=[gateway], http=[{"route": backends}]
-    )
-
-
-class Versions(Addon):
-    """Each cluster has a Pod for each word of its argument. Only east has the rule and an ingress's route."""
-
-    def __init__(
-        self, east, west, north="", *, host=ORDINARY, annotations=None, mode=RunMode.ADDON, **options
-    ):
-        labels = BY_RULE | ({} if host == ORDINARY else {"solo.io/service-scope": "global"})
-        super().__init__(
-            ours(labels, annotations=annotations or {}),
-            *pods("east", east),
-            *put_all(rule(host=host), route(host, v1=90, v2=10)),
-            objects=lambda name: [ours(labels), *pods(name, west if name == "west" else north)],
-            of_peers={"mode": mode, "only_asked_names": True},
-            only_asked_names=True,
-            **options,
-        )
-        self.host, self.gateway = host, SubsetGateway(self.east)
-
-    def endpoints(self, **labels):
-        envoys = Envoys([*of_users(self.east).values(), *objects(self.east.generated)], mirrors(self.east))
-        records = for_ztunnels(self.east)
-        return envoys.preferred(records, records[f"shop/{self.host}"], 80, Locality(), labels)
-
-    def reached(self, **labels):
-        """Follow the requests of a subset through both gateways. Return the per cent of each kind of Pod."""
-        endpoints, shares = self.endpoints(**labels), Counter()
-        for address, weight in endpoints.items():
-            behind = self._behind(address)
-            for _, cluster, version, _ in (ip.split(".") for ip in behind):
-                shares[f"{CLUSTERS[int(cluster) - 1]} v{version}"] += weight / len(behind)
-            shares["refused"] += 0 if behind else weight
-        return {to: round(100 * share / sum(endpoints.values())) for to, share in shares.items() if share}
-
-    def _behind(self, address):
-        way = self.gateway.route(f"{self.host}:80", address)
-        ip = (self.gateway.gateway_of(way) if way else address).partition(":")[0]
-        peer = next((self.peers[name] for name in self.peers if ADDRESSES[name] == ip), None)
-        if peer is None:
-            return [ip]
-        places = peer.gateway_endpoints[peer.gateway_clusters[f"{self.host}:80"].endpoints].places
-        every = (endpoint for place in places for endpoint in place.endpoints)
-        return [ip_text(to.address) for to in every if not way or way.selector in wider_selectors(to.group)]
-
-
-def said(cluster):
-    return {each.code: each.message for each in cluster.diagnostics.values() if "Subset" in each.code}
 
 
 @everywhere
@@ -358,34 +278,6 @@ def test_an_ingress_route_to_the_whole_service_is_never_refused(team):
     assert way is None if team == "shop" else way.only_for
 
 
-@pytest.mark.parametrize(
-    ("team", "code"), [("shop", "SubsetLacksPeer"), ("other", "NetworkPolicyFailsCalls")]
-)
-def test_only_the_closed_egress_of_the_owners_ingress_keeps_subsets_here(team, code):
-    mesh, only_hbone = Versions("v1 v2", "v1"), [{"ports": [{"port": 15008}]}]
-    door = kube_objects.pod(
-        "door", "door", "10.1.9.1", namespace=team, ambient=False, ports={"http-envoy-prom": 15090}
-    )
-    mesh.east.apply(
-        put_all(
-            labelled(door, {"gateway.networking.k8s.io/gateway-name": "door"}),
-            attached("Gateway", "door", team, gatewayClassName="istio", listeners=[]),
-            attached(
-                "HTTPRoute",
-                "door",
-                team,
-                parentRefs=[{"name": "door"}],
-                rules=[{"backendRefs": [{"name": "reviews", "namespace": "shop", "port": 80}]}],
-            ),
-            attached(
-                "NetworkPolicy", "closed", team, podSelector={}, policyTypes=["Egress"], egress=only_hbone
-            ),
-        )
-    )
-    assert ("west v1" in mesh.reached(version="v1")) == (team == "other")
-    assert {"SubsetLacksPeer", "NetworkPolicyFailsCalls"} & {*mesh.east.codes(SERVICE)} == {code}
-
-
 def test_a_peer_with_export_to_is_no_last_resort_while_our_waypoint_would_relay_to_it():
     restricted = two_waypoints.reviews(**{"export-to": "east"})
     east, _, ways = behind_waypoints(labelled(SERVER, VERSIONS["v2"]), of_west=[restricted])
@@ -459,3 +351,90 @@ def test_a_peer_whose_accounts_overflow_its_mirror_is_no_last_resort(monkeypatch
     mesh = Versions("v1", "v2")
     change(mesh, "west", *put_all(*(pod("west", "v2", n, account=f"a{n}") for n in range(30))))
     assert (mesh.reached(version="v2"), conditions(mesh.east)["Routed"].status) == ({}, "False")
+
+
+NEIGHBOUR = kube_objects.service("front", two_waypoints.BOUND, clusterIP="10.96.8.2")
+
+
+def delegated(*roots, hosts=("*",), gateway="public", **more):
+    """Return shop's delegate, which routes to v1, and a root for it in each of these namespaces."""
+    team = attached("VirtualService", "team", http=route(v1=100)["spec"]["http"], **more)
+    spec = {
+        "hosts": hosts,
+        "gateways": [gateway],
+        "http": [{"delegate": {"name": "team", "namespace": "shop"}}],
+    }
+    return [team, *(attached("VirtualService", f"root-{gateway}", root, **spec) for root in roots)]
+
+
+def beside_idle_waypoints(*routes):
+    """Both clusters run v1, and their waypoints have no route. Return east, and its ways to west."""
+    both = rule(), labelled(SERVER, VERSIONS["v1"])
+    east, west = two_waypoints.linked([*both, *routes], both)
+    gateway = SubsetGateway(east)
+    two_waypoints.settle(east, west)
+    return east, [gateway.route(f"{ORDINARY}:80", to) for to in for_envoys(east, ORDINARY)]
+
+
+@pytest.mark.parametrize(
+    ("routes", "skips"),
+    [
+        (delegated("shop"), True),
+        (delegated("edge"), True),
+        (delegated("edge", exportTo=["edge"]), True),
+        ([*waypoint_in("web"), *delegated("web", hosts=["front"], gateway="mesh")], True),
+        ([NEIGHBOUR, *delegated("shop", hosts=["front"], gateway="mesh")], False),
+        (delegated("edge", exportTo=["."]), False),
+        (delegated(), False),
+    ],
+)
+def test_a_delegate_skips_our_waypoint_if_its_root_does(routes, skips):
+    east, ways = beside_idle_waypoints(*routes)
+    assert ("shop/team skips our waypoint" in str(said(east)), not any(ways)) == (skips, skips)
+
+
+def test_another_teams_root_for_the_owners_delegate_moves_no_request_and_is_reported_there():
+    routes = NEIGHBOUR, *delegated("shop", hosts=["front"], gateway="mesh"), *delegated("other")
+    east, (way,) = beside_idle_waypoints(*routes)
+    assert (way.selector, way.only_for) == ("version=v1", ())
+    assert east.codes("Namespace/other") == ["SubsetHasNoEndpoint"]
+
+
+@pytest.mark.parametrize(("visible", "counts"), [("*", False), ("edge", True)])
+def test_the_rule_beside_a_root_counts_only_if_the_owner_has_chosen_that_namespace(visible, counts):
+    mesh, trees = Versions("", "v1"), (rule(namespace="edge"), *delegated("edge", exportTo=[visible]))
+    mesh.east.apply([gone("DestinationRule", "shop", "rule"), *put_all(*trees)])
+    assert bool(mesh.reached(version="v1")) == counts
+
+
+@pytest.mark.provokes("SubsetLabelsTooLarge")
+@pytest.mark.parametrize("length", [5, 63])
+def test_the_labels_of_one_namespace_take_only_its_share_of_the_gateway(length, monkeypatch):
+    monkeypatch.setattr(pod_groups, "SUBSET_LABEL_BYTES", SUBSET_LABEL_BYTES._replace(value=40_000))
+    mesh, labels = Versions("", ""), {letter * length: "x" * length for letter in "abcd"}
+    west, own = mesh.peers["west"], (pod("west", "v1", 0, labels), rule({"a": labels}))
+    services = [
+        kube_objects.service(
+            f"s{n}", BY_RULE, namespace="batch", selector={"app": "reviews"}, clusterIP=f"10.96.7.{n}"
+        )
+        for n in range(1, 21)
+    ]
+    west.apply(put_all(*own, *services, *(pod("west", "v2", n, labels, namespace="batch") for n in range(4))))
+
+    def size():
+        return sum(len(encode_endpoints(to).frame) for to in west.gateway_endpoints.values())
+
+    before = size()
+    west.apply(put_all(rule({"a": labels}, "*.batch.svc.cluster.local", "batch")))
+    assert 20_000 < size() - before < 40_000
+    keys = {name: len(west.exports[name].groups.keys) for name in ("shop/reviews", "batch/s1", "batch/s9")}
+    assert keys == {"shop/reviews": 5, "batch/s1": 5, "batch/s9": 1}
+    assert "SubsetLabelsTooLarge" in west.codes("Service/batch/s9")
+
+
+def test_one_more_pod_does_not_check_the_labels_of_each_equal_pod_again(monkeypatch):
+    west, checked = Versions("", "v1 " * 50).peers["west"].world, []
+    monkeypatch.setattr(pod_groups, "may_share", lambda *label: checked.append(label) or True)
+    west.apply(put_all(pod("west", "v1", 50)))
+    finish(west)
+    assert 0 < len(checked) < 5

@@ -71,3 +71,42 @@ def test_services_move_on_to_the_next_address_before_the_annotation_is_too_large
 @pytest.mark.parametrize("text", ["", "[1]", encode_reservations({"a/b": Reservation("west", "a=%REQ(b)%")})])
 def test_an_edited_annotation_leads_nowhere(text):
     assert decode_reservations(text) == {}
+
+
+LONG = ",".join(f"{'k' * 63}.{'k' * 63}.{'k' * 63}/{letter * 63}={'x' * 63}" for letter in "abcd")
+
+
+def flood(namespace, services, *, is_spare=False):
+    """Return 16 groups with long labels for each of some Services."""
+    names = (f"{namespace}/s{number}" for number in range(services))
+    return {RemoteGroup(to, "west", f"{LONG},version={n}", is_spare) for to in names for n in range(16)}
+
+
+def test_large_namespaces_leave_addresses_for_another():
+    wanted = {each for team in range(10) for each in flood(f"batch-{team}", 60)}
+    later = flood("shop", 2)
+    assert numbers(written(written({}, wanted), wanted | later)).keys() >= later
+
+
+def test_groups_that_no_route_needs_leave_addresses_for_the_others_of_their_namespace():
+    spare, later = (
+        flood("shop", 100, is_spare=True),
+        {RemoteGroup(f"shop/z{n}", "west", LONG) for n in range(9)},
+    )
+    assert numbers(written(written({}, spare), spare | later)).keys() >= later
+
+
+def test_a_spare_group_keeps_its_address_for_its_first_route():
+    spare = {RemoteGroup("shop/reviews", "west", "version=v2", is_spare=True)}
+    live = written(written({}, spare), spare, NOW + 2 * REST_SECONDS)
+    assert numbers(written(live, {group("v1"), group("v2")})) == {group("v2"): 0, group("v1"): 1}
+
+
+def test_addresses_that_release_0_9_has_filled_keep_their_groups_and_take_another_namespace():
+    """That release stopped at 150,000 bytes."""
+    live = {
+        number: {f"batch/s{number}-{n}": Reservation("west", LONG) for n in range(150_000 // len(LONG))}
+        for number in range(SUBSET_ADDRESSES.value)
+    }
+    after = numbers(written(live, {*numbers(live), *flood("batch", 100), group("v2")}))
+    assert after == numbers(live) | {group("v2"): 0}
