@@ -77,7 +77,8 @@ class Demands:
         peers = (WeightedPeer(weights[to.origin.cluster], _least(name, to, imports)) for to in weighted)
         host, endpoints = key.partition("/")[2], ctx.find(self._endpoints, info.key)
         pods = [LocalPod(pod, to) for to in endpoints if (pod := ctx.get(self._given.inputs.pods, to.uid))]
-        versions = min(len(name.subsets), _MOST_VERSIONS) or 1  # a peer's weight is divided among them
+        # A peer's weight is divided among its versions.
+        versions = min(len(name.subsets), _MOST_VERSIONS) if name.has_named_subsets else 1
         written = {weight // versions for weight in self._written(ctx, info, host, pods)} - {0, 1}
         ready = count_healthy(name.local_endpoints)
         if (weight := pod_weight(ready, weights.get(name.cluster, 0), tuple(peers), written)) > 1:
