@@ -367,7 +367,12 @@ subset-labels:
 subset-peer-labels:
   - tests/unit/peering/test_pod_groups.py::test_a_peers_label_that_is_invalid_or_configures_istio_is_dropped
   - tests/unit/derive/test_subsets.py::test_no_selector_finds_a_peers_pod_by_the_labels_of_a_subset
+subset-egress:
+  - tests/integration/test_gateway_subsets.py::test_a_caller_cannot_reach_a_peer_that_its_egress_policy_forbids
+  - tests/unit/derive/test_subset_policies.py::test_the_gateway_closes_only_the_forbidden_peer_also_to_a_caller_without_a_route
 subset-tenants:
+  - tests/unit/gateway/test_subset_addresses.py::test_large_namespaces_leave_addresses_for_another
+  - tests/unit/derive/test_subsets.py::test_the_labels_of_one_namespace_take_only_its_share_of_the_gateway
   - tests/conformance/side_effects/test_with_subsets.py::test_another_teams_edit_moves_no_request
   - tests/unit/gateway/test_subset_addresses.py::test_one_peer_cannot_take_all_addresses_of_a_service
 hop-old-key:
@@ -531,6 +536,7 @@ gateway-flood: says what is not protected
 connection-count: says what is not protected
 plain-http: says what is not protected
 any-issuer: says what is not protected
+subset-egress-gaps: says what is not protected
 subset-claims: says what is not protected
 key-in-memory: says what is not protected
 self-made-root: says what is not protected
