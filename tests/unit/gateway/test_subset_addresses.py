@@ -3,7 +3,7 @@
 import pytest
 
 from peerd.gateway.subset_addresses import OPENING_SECONDS, REST_SECONDS, AddressReservations
-from peerd.limits import SUBSET_ADDRESS_BYTES, SUBSET_ADDRESSES
+from peerd.limits import SUBSET_ADDRESS_BYTES, SUBSET_ADDRESS_SHARE, SUBSET_ADDRESSES
 from peerd.model.subset_addresses import RemoteGroup, Reservation, decode_reservations, encode_reservations
 
 NOW = 1_800_000_000
@@ -80,6 +80,12 @@ def flood(namespace, services, *, is_spare=False):
     """Return 16 groups with long labels for each of some Services."""
     names = (f"{namespace}/s{number}" for number in range(services))
     return {RemoteGroup(to, "west", f"{LONG},version={n}", is_spare) for to in names for n in range(16)}
+
+
+def test_one_namespace_gets_nearly_its_share_of_the_addresses_and_no_more():
+    size = sum(map(len, map(encode_reservations, written({}, flood("batch", 100)).values())))
+    percent = 100 * size / (SUBSET_ADDRESSES.value * SUBSET_ADDRESS_BYTES.value)
+    assert 0.8 * SUBSET_ADDRESS_SHARE.value < percent <= SUBSET_ADDRESS_SHARE.value
 
 
 def test_large_namespaces_leave_addresses_for_another():
