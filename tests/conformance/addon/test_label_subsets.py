@@ -8,7 +8,7 @@ from tests.support.builders.drafts import BY_RULE, EAST, NEAR, WEST, Draft
 from tests.support.builders.kube_objects import GLOBAL
 from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod
 from tests.support.rigs.bare_istiod.callers import INGRESS, SIDECAR, ZTUNNEL, AskedIstiod, Question, used
-from tests.support.rigs.drafted import Drafted, Stored
+from tests.support.rigs.drafted import Drafted, StoredWithoutRoutes
 from tests.support.rigs.subsets import SubsetGateway, naming
 
 HOSTS = "app.shop.svc.cluster.local", "app.shop.mesh.internal"
@@ -45,7 +45,7 @@ def _draft(*, has_routes):
 def test_subsets_get_their_pods_while_istiod_runs(new_api_server, tmp_path):
     clusters, api = Drafted((WEST, NEAR)), new_api_server()
     clusters.show(drafts := [_draft(has_routes=False)])
-    stored, gateway = Stored(api), SubsetGateway(clusters.east)
+    stored, gateway = StoredWithoutRoutes(api), SubsetGateway(clusters.east)
     with ServedMirrors(clusters.east.mirrored) as mirrors:
         stored.show([*clusters.of_east(), mirrors.secret()])
         with AskedIstiod(api, tmp_path) as istiod:

@@ -17,7 +17,7 @@ from tests.conformance.addon.meshes import PEERS
 from tests.support.builders.drafts import EAST
 from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod, remote_secret
 from tests.support.rigs.bare_istiod.callers import INGRESS, SIDECAR, WAYPOINT, ZTUNNEL, AskedIstiod, used
-from tests.support.rigs.drafted import Drafted, Stored
+from tests.support.rigs.drafted import Drafted, StoredWithoutRoutes
 from tests.support.rigs.subsets import SubsetGateway
 
 PAGE = Path(__file__).parents[3] / "docs/reference/remote-secrets.md"
@@ -38,7 +38,7 @@ def test_callers_get_what_remote_secrets_would_give_them(new_api_server, tmp_pat
     servers, stored = {}, {}
     for site, trees in clusters.trees.items():
         servers[site] = new_api_server()
-        stored[site] = Stored(servers[site])
+        stored[site] = StoredWithoutRoutes(servers[site])
         stored[site].show(trees.values())
     secrets = [remote_secret(site.name, servers[site]) for site in PEERS]
     stored[EAST].show([*clusters.trees[EAST].values(), *secrets])

@@ -26,7 +26,7 @@ from tests.support.rigs.addon import FLAGS, mirrors
 from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod
 from tests.support.rigs.bare_istiod.callers import INGRESS, WAYPOINT, AskedIstiod, Question, used
 from tests.support.rigs.clusters import put
-from tests.support.rigs.drafted import Stored
+from tests.support.rigs.drafted import StoredWithoutRoutes
 from tests.support.rigs.hop import HOP_IPS, choices
 
 SEEDS = range(int(os.environ.get("PEERD_TEST_SITUATIONS", "200")) // SERVICES)
@@ -188,10 +188,7 @@ def test_the_judge_notices_a_peerd_that_misreads_an_annotation(misreading, monke
 def test_a_real_istiod_confirms_the_model(seed, new_api_server, tmp_path):
     mesh, api = RandomMesh(seed), new_api_server()
     with ServedMirrors(mesh.east.mirrored) as served:
-        trees = [
-            tree for tree in mesh.clusters.of_east() if tree["kind"] != "VirtualService"
-        ]  # they change no endpoint
-        Stored(api).show([*trees, served.secret()])
+        StoredWithoutRoutes(api).show([*mesh.clusters.of_east(), served.secret()])
         with AskedIstiod(api, tmp_path) as istiod:
             real = RealCallers(mesh, istiod)
 

@@ -119,3 +119,10 @@ class Stored:
         self._admin.request("PUT", self._admin.path(tree), tree)
         if "status" in tree:
             self._admin.set_status(tree, tree["status"])
+
+
+class StoredWithoutRoutes(Stored):
+    """For an API server without the kind VirtualService, which changes none of istiod's endpoints."""
+
+    def show(self, trees):
+        super().show([tree for tree in trees if tree["kind"] != "VirtualService"])
