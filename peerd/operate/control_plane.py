@@ -17,6 +17,11 @@ _SELECTOR = "app.kubernetes.io/name=peerd"
 _HTTP_PORT_NAME = "http-monitoring"
 _HTTP_PORT = 15014
 
+EMERGENCY_STOP = (
+    "to keep a cluster's calls at home while its peerd is down, follow docs/platform/emergency-stop.md,"
+    " which takes the Secret peerd-mirrors away from istiod"
+)
+
 
 class PageError(Exception):
     """A debug page could not be read. The message says why."""
@@ -51,13 +56,24 @@ def _preference(replica: Replica) -> tuple[bool, bool, str, str]:
 
 
 async def running_replicas(cluster: Cluster) -> tuple[Replica, ...]:
-    replicas = await find_replicas(cluster)
+    """Return the Pods in which peerd runs. One that keeps crashing has the phase Running too."""
+    replicas = tuple(pod for pod in await find_replicas(cluster) if pod.ready or not _has_crashed(pod))
     if not replicas:
         raise NotDoneError(
             f"context {cluster.context}: no peerd runs there {await searched(cluster)}; "
-            f"`{peerd_command('check', [cluster.context])}` says what to do"
+            f"`{peerd_command('check', [cluster.context])}` says what to do; {EMERGENCY_STOP}"
         )
     return replicas
+
+
+def _has_crashed(replica: Replica) -> bool:
+    states = [each.get("state") or {} for each in replica.tree["status"].get("containerStatuses") or ()]
+    return bool(states) and not any("running" in state for state in states)
+
+
+def with_emergency_stop(problem: str, replicas: Iterable[Replica]) -> str:
+    """Add the way out to a *problem* if no replica is ready."""
+    return problem if any(replica.ready for replica in replicas) else f"{problem}; {EMERGENCY_STOP}"
 
 
 async def searched(cluster: Cluster) -> str:

@@ -24,7 +24,7 @@ from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.resource import DecodeError
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, find_replicas, read_page, searched
+from peerd.operate.control_plane import PageError, find_replicas, read_page, searched, with_emergency_stop
 from peerd.operate.errors import explain as explain_error
 from peerd.operate.namespaces import component_namespaces, peerd_namespaces
 from peerd.operate.port_forward import is_listening
@@ -228,7 +228,7 @@ async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:
             problem = explain_error(error)
         else:
             return "istiod serves the ztunnels" if view.served.mode is RunMode.BESIDE else view
-    return problem
+    return with_emergency_stop(problem, replicas)
 
 
 async def _read(cluster: Cluster, lists: _Lists, resource: Resource, namespace: str, name: str = "") -> None:

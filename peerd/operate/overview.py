@@ -3,7 +3,7 @@
 from peerd.model.federation import GatewayNamespaces
 from peerd.model.mode import RunMode
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, running_replicas
+from peerd.operate.control_plane import PageError, running_replicas, with_emergency_stop
 from peerd.operate.errors import NotDoneError
 from peerd.operate.pages import OtherVersionError, Page, Part, TrustedDomain
 
@@ -118,8 +118,8 @@ async def read_overview(cluster: Cluster) -> Overview:
         PageError: no replica answers.
         ApiError, ApiUnreachableError: the Pods cannot be listed.
     """
-    problems = []
-    for replica in await running_replicas(cluster):
+    problems, replicas = [], await running_replicas(cluster)
+    for replica in replicas:
         try:
             return await OVERVIEW.read(cluster, replica)
         except OtherVersionError as error:
@@ -128,4 +128,4 @@ async def read_overview(cluster: Cluster) -> Overview:
             ) from error
         except PageError as error:
             problems.append(str(error))
-    raise PageError(f"context {cluster.context}: {'; '.join(problems)}")
+    raise PageError(with_emergency_stop(f"context {cluster.context}: {'; '.join(problems)}", replicas))

@@ -81,6 +81,11 @@ async def test_a_missing_pod_permission_or_port_is_reported(api_server, kubelet)
         return line
 
     assert "no peerd runs there" in await failure()
+    crashing = peerd_pod("peerd-8", kubelet.node)
+    container = {"name": "peerd", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}
+    crashing["status"] |= {"conditions": [], "containerStatuses": [container]}
+    api_server.admin.create(crashing)
+    assert "emergency-stop.md" in await failure()
     api_server.admin.create(peerd_pod("peerd-9", kubelet.node))
     assert "the page cannot be reached: nothing listens on port 15014" in await failure()
     port = kubelet.ports["istio-system/peerd-0", 15014]

@@ -28,17 +28,22 @@ def is_renewed(here: ClusterFacts, lease: Tree) -> bool:
     return bool(renewed) and here.now - seconds_of(renewed) < _LEASE_SECONDS
 
 
+def is_down(here: ClusterFacts) -> bool:
+    """Return whether the cluster is known to have no ready Pod of peerd."""
+    pods = here.objects.get("peerd pods")
+    return pods is not None and not any(is_ready(pod) for pod in pods)
+
+
 def why_conditions_may_be_stale(here: ClusterFacts) -> str:
     """Return why the cluster's conditions cannot be trusted now, or "" if peerd keeps them current.
 
     The Lease is the better sign, because a ready Pod may be unable to write. But Kubernetes' role `view`
     does not include Leases.
     """
-    pods = here.objects.get("peerd pods")
-    if pods is not None and not any(is_ready(pod) for pod in pods):
+    if is_down(here):
         return "no Pod of peerd is ready"
     if "leases" in here.objects:
         lease = here.lease
         is_held = lease is not None and lease["spec"].get("holderIdentity") and is_renewed(here, lease)
         return "" if is_held else "no Pod of peerd holds its Lease"
-    return "" if pods else "you may list neither peerd's Pods nor its Lease"
+    return "" if here.objects.get("peerd pods") else "you may list neither peerd's Pods nor its Lease"

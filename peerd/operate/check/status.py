@@ -6,12 +6,13 @@ from contextlib import suppress
 from peerd.model.diagnostic import Level
 from peerd.model.printable import columns, some
 from peerd.operate.check.catalogue import IDS
-from peerd.operate.check.conditions_only import is_asked, why_conditions_may_be_stale, why_not_asked
+from peerd.operate.check.conditions_only import is_asked, is_down, why_conditions_may_be_stale, why_not_asked
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding
 from peerd.operate.check.report import Report, Section, merged, total
 from peerd.operate.check.services import exported
 from peerd.operate.clusters import peerd_command
+from peerd.operate.control_plane import EMERGENCY_STOP
 from peerd.operate.errors import FINDINGS, NOT_ASKED
 from peerd.operate.links import Link, problem_of
 from peerd.operate.overview import BASICS
@@ -45,6 +46,8 @@ def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[s
         yield _heading(here)
         if not (here.problem or here.awaits_join or is_asked(here)) and (why := _why_unknown(here)):
             yield f"  Its conditions give no verdict: {why}"
+        if is_down(here) and not here.awaits_join:
+            yield f"  No call fails over; {EMERGENCY_STOP}"
         with suppress(UnknownError):
             yield from _peers(here, mesh, section)
     yield ""

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from peerd.operate.check.control_planes import writer
 from peerd.operate.check.facts import ClusterFacts, ReplicaFacts
 from peerd.publish.conditions import CONNECTED, DATA_PLANE
 from peerd.publish.service_conditions import DETAILS, FEDERATED, REACHABLE, ROUTED
@@ -13,7 +14,9 @@ from tests.support.builders.checked_facts import (
     cluster,
     condition,
     from_helm,
+    mesh,
     metadata,
+    one,
     overview,
     peer_row,
     pod,
@@ -206,3 +209,11 @@ def test_no_link_is_advised_to_a_cluster_that_would_not_offer_the_service():
     kept["metadata"]["annotations"] = {"peering.peerd.io/export-to": "east"}
     spokes = read_only("west", "east", services=(kept,)), read_only("north", "east", services=reviews(IDLE))
     assert "has no link" not in status_of(*spokes).output
+
+
+@pytest.mark.parametrize("pods", [(), (pod("peerd-0", ready=False),)])
+def test_without_a_ready_peerd_status_and_check_name_the_emergency_stop(pods):
+    east = read_only("east", "west", renewed=HOURS_AGO, peerd_pods=pods)
+    assert "emergency-stop.md" in status_of(east).output
+    _, finding = one(writer(east, mesh(east)))
+    assert ("emergency-stop.md" in finding.works, "are served" in finding.works) == (True, False)
