@@ -99,20 +99,23 @@ def _annotations(tree: Tree) -> Mapping[str, Any]:
 def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[str, Any]:
     """Give each condition a `lastTransitionTime`.
 
-    A condition whose status is unchanged keeps the time that it has in *live*. Other conditions get *now*.
+    A condition whose state is unchanged keeps the time that it has in *live*. Other conditions get *now*.
     """
     status = desired.get("status")
     if not isinstance(status, Mapping) or not isinstance(status.get("conditions"), list):
         return dict(desired)
-    times = {
-        (condition.get("type"), condition.get("status")): condition.get("lastTransitionTime")
-        for condition in _conditions(live)
-    }
+    times = {_state(condition): condition.get("lastTransitionTime") for condition in _conditions(live)}
     conditions = [
-        {**condition, "lastTransitionTime": times.get((condition["type"], condition["status"])) or now}
+        {**condition, "lastTransitionTime": times.get(_state(condition)) or now}
         for condition in status["conditions"]
     ]
     return {**desired, "status": {**status, "conditions": conditions}}
+
+
+def _state(condition: Tree) -> tuple[object, ...]:
+    """`Routed` stays true when calls move, so its reason counts too."""
+    is_routed = condition.get("type") == "peering.peerd.io/Routed"
+    return condition.get("type"), condition.get("status"), is_routed and condition.get("reason")
 
 
 def transitions(desired: Tree, live: Tree | None) -> Iterator[tuple[Tree | None, Tree]]:
