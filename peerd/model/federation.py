@@ -114,6 +114,7 @@ class FederatedService(Record, frozen=True):
     renewed_parts: int = 0  # with each step, they replace one part (connection_renewals.py)
     no_spreading: bool = False  # its owner has set `spread-requests=false`
     groups: PodGroups = NO_GROUPS  # among which the exporter's gateway can choose
+    pods_unready: bool = False  # it has Pods, but none that is ready and that peers can call
 
     @property
     def may_serve_http(self) -> bool:

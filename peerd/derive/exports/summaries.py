@@ -96,6 +96,7 @@ class Summaries:
         self.outside = OutsideEndpoints(engine, given)
         self.behind_waypoints = WaypointEndpoints(engine, given)
         self._mesh = given.mesh
+        self._kinds = given.kinds
         self._waypoints_know_names = given.settings.mode.waypoints_know_names
         self._has_grants = given.settings.mode.has_mirrors
         self._gateways = given.inputs.gateways
@@ -192,7 +193,16 @@ class Summaries:
             groups=ctx.same(self.groups.announced) or NO_GROUPS,
         )
         routed = ctx.same(self.routed.table)
-        return summary if routed is None else routed.add_to(summary)
+        if routed is not None:
+            return routed.add_to(summary)
+        is_unready = not (summary.capacity or summary.sidecars) and self.has_pods(ctx, scoped.info.key)
+        return replace(summary, pods_unready=True) if is_unready else summary
+
+    def has_pods(self, ctx: Context, service: str) -> bool:
+        """Return whether a local Service has machines, or Pods that are not stopping, ready or not."""
+        return bool(ctx.find(self._kinds.templates, service)) or any(
+            kind.is_machine for kind in ctx.find(self._kinds.kinds, service)
+        )
 
     def _protection(
         self, ctx: Context, scoped: ScopedService, definition: Definition, local_host: str

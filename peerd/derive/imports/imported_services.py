@@ -452,7 +452,11 @@ def same_description(old: Import, new: Import) -> bool:
         _weighed_like(new.origin, old.origin), network=new.origin.network, flat=new.origin.flat
     )
     service = msgspec.structs.replace(
-        old.service, capacity=new.service.capacity, policies=new.service.policies, groups=new.service.groups
+        old.service,
+        capacity=new.service.capacity,
+        policies=new.service.policies,
+        groups=new.service.groups,
+        pods_unready=new.service.pods_unready,
     )
     return (
         new == msgspec.structs.replace(old, origin=origin, service=service) and old.ip_family is new.ip_family

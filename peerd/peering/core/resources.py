@@ -97,6 +97,7 @@ def service_payload(service: FederatedService) -> bytes:
             names_unasked=service.names_unasked,
             suspect=service.suspect,
             no_spreading=service.no_spreading,
+            pods_unready=service.pods_unready,
             pods=[
                 pb.NamedPod(hostname=p.hostname, ready=p.ready, workloads=p.workloads) for p in service.pods
             ],
@@ -160,6 +161,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         names_unasked=summary.names_unasked,
         suspect=summary.suspect,
         no_spreading=summary.no_spreading,
+        pods_unready=summary.pods_unready,
         endpoints_digest=message.endpoints_digest,
         renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
         groups=decode_groups(message),

@@ -60,7 +60,7 @@ class PodGroup(_message.Message):
     def __init__(self, labels: _Optional[_Mapping[str, str]] = ..., healthy: _Optional[int] = ..., missing_ports: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Summary(_message.Message):
-    __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods", "policies", "bridge", "protection", "no_global_names", "names_unasked", "suspect", "no_spreading")
+    __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods", "policies", "bridge", "protection", "no_global_names", "names_unasked", "suspect", "no_spreading", "pods_unready")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     GLOBAL_HOST_FIELD_NUMBER: _ClassVar[int]
@@ -88,6 +88,7 @@ class Summary(_message.Message):
     NAMES_UNASKED_FIELD_NUMBER: _ClassVar[int]
     SUSPECT_FIELD_NUMBER: _ClassVar[int]
     NO_SPREADING_FIELD_NUMBER: _ClassVar[int]
+    PODS_UNREADY_FIELD_NUMBER: _ClassVar[int]
     name: str
     namespace: str
     global_host: str
@@ -115,7 +116,8 @@ class Summary(_message.Message):
     names_unasked: bool
     suspect: bool
     no_spreading: bool
-    def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ..., names_unasked: _Optional[bool] = ..., suspect: _Optional[bool] = ..., no_spreading: _Optional[bool] = ...) -> None: ...
+    pods_unready: bool
+    def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ..., names_unasked: _Optional[bool] = ..., suspect: _Optional[bool] = ..., no_spreading: _Optional[bool] = ..., pods_unready: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
     __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant", "counted_equal", "follows_rollouts", "refuses_waypoints", "refused_waypoints", "admitted_clusters", "outline", "routed_hosts", "routed_in_part")
