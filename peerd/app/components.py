@@ -126,6 +126,7 @@ class Components:
         self.mirrors = self._build_mirrors(permit)
         if publishing is not None:
             publishing.follow(self.federation.table, self.paths.facts)
+            self.world.served_names.troubles = publishing.troubles
 
         self.identity = Identity(
             config,
@@ -313,10 +314,10 @@ class Components:
         self._rollouts.committed(commit)
         self.dials.committed(commit)
         self.paths.committed(commit)
-        self.history.committed(commit, is_starting=not self._ready.is_set())
         self.gateways.committed(commit)
         if self.own_cluster is not None:
             self.own_cluster.committed(commit)
+        self.history.committed(commit, is_starting=not self._ready.is_set())
         if self.mirrors is not None:
             await self.mirrors.committed(commit)
         records = await self._allocator.record(commit)

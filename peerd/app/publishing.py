@@ -92,6 +92,7 @@ class Publishing:
             gateway=self._gateway_facts,
             settings=derivation_settings(config),
         )
+        self.troubles = self._statuses.calls.troubles
         self._other_roots = OtherRoots(derivation_settings(config))
         self._domains = TrustedDomains(config.system_namespace)
         self._gateways = self._gateway_controller(objects) if config.gateway_image else None
@@ -287,8 +288,9 @@ class Publishing:
         self.events.record(about, WARNING, NOTICE_REASONS[notice.kind], notice.message)
 
     def _transition(self, transition: Transition) -> None:
-        if transition.after["reason"] == MOVED and self._statuses.is_large_mesh:
-            return  # the link has had an Event for this fault
+        service = f"{transition.ref.namespace}/{transition.ref.name}"
+        if transition.after["reason"] == MOVED and self._statuses.link_tells_move(service):
+            return
         event = reason_of(transition)
         if event is not None:
             ref, live = transition.ref, self.writer.live(transition.ref)

@@ -15,6 +15,7 @@ from peerd.identity.pem import name_of, write_certificates
 from peerd.identity.trust import trusted_roots
 from peerd.model.mirror_secret import MirrorsView
 from peerd.observe.debug import CaView, CertificatesView, CertificateView, Snapshot, StreamView, WorkView
+from peerd.observe.problems import in_view_of_calls
 from peerd.transport.base import StatusCode
 from peerd.transport.tls import public_key_sha256
 from peerd.xds.connections import Connection, ConnectionRegistry
@@ -38,6 +39,7 @@ def take_snapshot(peerd: Components) -> Generator[None, None, Snapshot]:
             yield
     info, registry, ca = peerd.federation.info, peerd.registry, peerd.identity.ca
     certificates, own_cluster = peerd.identity.certificates.counts, peerd.own_cluster
+    failed_over = peerd.world.served_names.failed_over()
     return Snapshot(
         cluster=peerd.config.cluster_id,
         network=info.network if info is not None else "",
@@ -52,7 +54,8 @@ def take_snapshot(peerd: Components) -> Generator[None, None, Snapshot]:
         peers=tuple(peers),
         paths=paths,
         affected=dict(peerd.paths.affected),
-        diagnostics=peerd.problems.present(),
+        troubles=None if own_cluster is None else dict(own_cluster.publishing.troubles),
+        diagnostics=tuple(in_view_of_calls(peerd.problems.present(), failed_over)),
         resources={url: len(peerd.store.collection(url)) for url in peerd.store.types},
         pushes=dict(registry.pushes),
         work=work_view(registry, peerd.pipeline.triggers, peerd.parts.kube),

@@ -26,8 +26,9 @@ Exit code: 0 no errors; 1 errors; 2 wrong usage; 3 the state of a cluster is not
 async def status(session: Session, *, contexts: tuple[str, ...]) -> None:
     """Say whether the mesh is well, and what to do if not.
 
-    It shows the peers with their versions, and the worst problems that `peerd check` finds. If you may
-    only read objects, it goes by the conditions that peerd wrote, and says what it has not checked.
+    It shows the names whose calls fail or have moved, the peers, and the worst problems that `peerd check`
+    finds. If you may only read objects, it goes by the conditions that peerd wrote, and says what it has not
+    checked.
     """
     clusters = await session.open(contexts)
     mesh = await gather_all(clusters, precheck=False, probes=True)

@@ -17,6 +17,7 @@ from peerd.model.record import Record
 from peerd.model.rollout import Rollout
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
 from peerd.model.steering import Steering
+from peerd.model.troubles import Losses, Trouble
 
 DEFAULT_DOMAIN = "mesh.internal"
 """The domain of global names, unless the cluster's segment has its own (decision D25)."""
@@ -201,6 +202,19 @@ class FederatedName(Record, frozen=True):
     routes: RouteStatus = RouteStatus()
     lacks_window: bool = False  # a peer's waypoint passes ours only for as long as both are equal
     rollouts: tuple[Rollout, ...] = ()  # the running rollout windows; at most STATUS_NAMES
+    unready: tuple[str, ...] = ()  # the idle clusters that have Pods, ours too
+    has_sidecars: bool = False  # an idle peer has ready Pods with a sidecar, which some callers reach
+    losses: Losses | None = None  # derivation leaves None; peerd/publish/call_watch.py knows the past
+
+    @property
+    def has_moved(self) -> bool:
+        """Whether a cluster has lost calls. While the past is unknown, each avoided cluster counts."""
+        return self.effect is Effect.MOVED if self.losses is None else bool(self.losses)
+
+    @property
+    def uses_own_endpoints(self) -> bool:
+        """Whether calls go to the service itself, and not only to the backends of its routes."""
+        return not self.routes.diverted_by or self.routes.is_skipped
 
 
 class ServingCluster(Record, frozen=True, order=True):
@@ -228,6 +242,7 @@ class ServedName(Record, frozen=True):
     exported_to: tuple[str, ...] | None = None  # who gets our own service, if it has `export-to`
     differences: tuple[Difference, ...] = ()  # in the policies and waypoints of the clusters
     not_compared: tuple[NotCompared, ...] = ()
+    trouble: Trouble | None = None
 
 
 class DataPlaneAddress(Record, frozen=True):

@@ -18,3 +18,5 @@ class ServiceDetails(Record, frozen=True, rename="camel", omit_defaults=True):
     no_global_names: bool = False  # the cluster gives this Service none
     only_asked_names: bool = False  # the cluster has `global-names: asked`
     rollouts: tuple[Rollout, ...] = ()  # the running rollout windows, which a new peerd continues
+    moved_from: dict[str, str] = {}  # the clusters that have lost calls, each with its `Loss`
+    unready: tuple[str, ...] = ()  # while no cluster gets calls: those that have Pods

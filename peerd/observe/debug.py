@@ -25,6 +25,7 @@ from peerd.model.protection import CLOSING_RULES
 from peerd.model.record import Record
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, SHORT_NAMES
 from peerd.model.routing import Affected
+from peerd.model.troubles import Trouble
 from peerd.peering.peers import PeerSnapshot
 from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import HistogramView, TypeView
@@ -145,6 +146,7 @@ class Snapshot(Record, frozen=True):
     peers: tuple[PeerSnapshot, ...] = ()
     paths: dict[ObjectKey, Path] = {}
     affected: dict[ObjectKey, Affected] = {}
+    troubles: dict[str, Trouble] | None = None  # by `<namespace>/<host>`; None without an API server
     diagnostics: tuple[Diagnostic, ...] = ()
     resources: dict[str, int] = {}
     pushes: dict[str, int] = {}

@@ -14,7 +14,7 @@ def names_page(names: ServedNames, query: Mapping[str, str]) -> dict[str, Any]:
     The key of a name is `<namespace>/<host>`. The page has only names whose key contains the query parameter
     `search`. It skips all keys up to and including the parameter `after`. The parameter `gateway` is a
     comma-separated list of links, each written as `<namespace>/<name>`. If it is set, only names from these
-    links are returned. With `affected=true`, only names whose calls fail or avoid a cluster are returned.
+    links are returned. With `affected=true`, only names whose calls fail or have moved are returned.
 
     In the result, `next` is the value to pass as `after` for the next page. It is empty on the last page.
     `total` is the number of all names that match `search`.

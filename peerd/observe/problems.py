@@ -1,8 +1,9 @@
 """The present problems (diagnostics) of one peerd."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 
 import structlog
+from msgspec.structs import replace
 
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.problems.exports import ReachProblem
@@ -72,6 +73,15 @@ class Problems:
         if self._sorted is None:
             self._sorted = tuple(sorted({problem for some in self._present.values() for problem in some}))
         return self._sorted
+
+
+def in_view_of_calls(problems: Iterable[Diagnostic], failed_over: Collection[str]) -> Iterator[Diagnostic]:
+    """Yield the *problems*. Unready Pods are only a warning for the Services that have *failed_over*."""
+    for problem in problems:
+        is_covered = (
+            problem.code == ReachProblem.NotReady.code and problem.object.partition("/")[2] in failed_over
+        )
+        yield replace(problem, severity=Level.WARNING) if is_covered else problem
 
 
 def waiting_for(cause: Diagnostic) -> Diagnostic:

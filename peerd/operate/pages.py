@@ -71,6 +71,7 @@ class PeerRow(Part, frozen=True):
     told_control_addresses: tuple[str, ...] | None = None
     pinned_issuers: tuple[str, ...] = ()
     follows_renewals: bool | None = None
+    draining: int = 0
 
 
 class Dial(Part, frozen=True):
@@ -103,6 +104,18 @@ class ClusterRow(Part, frozen=True):
     reason: str = Reason.SERVING
 
 
+class TroubleRow(Part, frozen=True):
+    """Why the calls of a name fail or have moved; see `Trouble`. `since` is in Unix seconds."""
+
+    state: str
+    cause: str
+    fix: str
+    clusters: tuple[str, ...]
+    gateway: str
+    called: tuple[str, ...]
+    since: float
+
+
 class NameRow(Part, frozen=True):
     """A name and its clusters; see `ServedName`."""
 
@@ -111,6 +124,7 @@ class NameRow(Part, frozen=True):
     host: str
     clusters: tuple[ClusterRow, ...]
     effect: str = ""  # empty if its peerd is too old to say
+    trouble: TroubleRow | None = None
 
 
 class Names(Part, frozen=True):

@@ -211,6 +211,11 @@ def connection_problem(state: PeerState, error: str) -> Diagnostic | None:
     return PeerProblem.PeerUnreachable("", "", error) if state is PeerState.CONNECTING and error else None
 
 
+def drained_in(message: str) -> int:
+    """Return the draining weight that the *message* of a link's condition PeerConnected tells."""
+    return next((percent for percent in range(100, 0, -1) if message.endswith(_draining(percent))), 0)
+
+
 def _draining(percent: int) -> str:
     if not percent:
         return ""

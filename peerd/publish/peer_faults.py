@@ -8,7 +8,7 @@ a large mesh only if that lasts (`LastingFaults`).
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from msgspec import convert
+from msgspec import DecodeError, convert, json
 from msgspec.structs import replace
 
 from peerd.limits import FAULT_REWRITES, STATUS_NAMES, hit
@@ -16,6 +16,8 @@ from peerd.model.federation import FederatedName
 from peerd.model.kube.meta import ObjectKey, StatusCondition
 from peerd.model.retry import TokenBucket
 from peerd.model.routing import ClusterRoute, Reason, effect_of
+from peerd.model.service_details import ServiceDetails
+from peerd.model.troubles import Loss
 from peerd.publish.conditions import PROBLEM, Condition
 from peerd.publish.service_conditions import (
     BACKEND_CUT_OFF,
@@ -35,7 +37,7 @@ LONGEST_SECONDS = 600.0
 
 _FAILING = frozenset({Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE})
 PROBE_FAULTS = _FAILING | {Reason.RECOVERING}
-_STANDING_BY = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT, Reason.SMALL_SHARE})
+STANDING_BY = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT, Reason.SMALL_SHARE})
 
 
 def without_noise(shown: FederatedName | None, name: FederatedName | None) -> FederatedName | None:
@@ -59,7 +61,7 @@ def _kept(old: ClusterRoute | None, new: ClusterRoute) -> ClusterRoute:
     if new.route.is_called:  # as the last path
         return old if old.route.reason in _FAILING and old.route.part == new.route.part else new
     is_of_ports = old.route.missing_ports or old.route.closed_ports
-    return old if old.route.reason in _FAILING | _STANDING_BY and not is_of_ports else new
+    return old if old.route.reason in _FAILING | STANDING_BY and not is_of_ports else new
 
 
 def _without_recoveries(routes: Iterable[ClusterRoute]) -> tuple[ClusterRoute, ...]:
@@ -146,13 +148,24 @@ def _by_type(conditions: Iterable[StatusCondition]) -> dict[str, Condition]:
     }
 
 
+def _shows_fault(status: Mapping[str, Condition]) -> bool:
+    """Return whether a fault moves or stops the calls. A drain is none, and neither are lost Pods."""
+    if status[ROUTED].reason != MOVED:
+        return status[ROUTED].reason in {NO_WAY, BACKEND_CUT_OFF}
+    try:
+        losses = json.decode(status[DETAILS].message, type=ServiceDetails).moved_from.values()
+    except (KeyError, DecodeError):
+        return True
+    return not losses or Loss.FAULT in losses
+
+
 def _differ_by_fault(old: Mapping[str, Condition], new: Mapping[str, Condition]) -> bool:
     """Return whether one of two statuses shows a fault, and only the conditions that follow faults differ."""
     if old == new or old.keys() != new.keys() or ROUTED not in new:
         return False
     reasons = {kind: {old[kind].reason, new[kind].reason} for kind in new if old[kind] != new[kind]}
     return (
-        not {MOVED, NO_WAY, BACKEND_CUT_OFF}.isdisjoint((old[ROUTED].reason, new[ROUTED].reason))
+        (_shows_fault(old) or _shows_fault(new))
         and reasons.keys() <= {ROUTED, DETAILS, FEDERATED, REACHABLE}
         and len(reasons.get(FEDERATED, ())) <= 1
         and NO_WAY in reasons.get(REACHABLE, {NO_WAY})

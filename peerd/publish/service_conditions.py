@@ -24,6 +24,7 @@ from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.waypoints import ClosedProblem, RefusedProblem
 from peerd.model.routing import REFUSALS, Effect, Reason
 from peerd.model.service_details import ServiceDetails
+from peerd.publish.call_troubles import UNREADY
 from peerd.publish.conditions import PROBLEM, Condition, false, problem, true
 
 FEDERATED = "peering.peerd.io/Federated"
@@ -38,13 +39,14 @@ NO_WAY = "NoWay"
 """The reason of a name whose calls fail because of a fault on the way to its endpoints."""
 
 MOVED = "Moved"
+AS_USUAL = "AsUsual"
 BACKEND_CUT_OFF = "BackendCutOff"
 WAITING = "Waiting"
 CLOSED = "Closed"
 
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
 
-_ROUTED_REASONS = (NO_WAY, "NoEndpoints", MOVED, "AsUsual", CLOSED)  # the first that any name has is shown
+_ROUTED_REASONS = (NO_WAY, "NoEndpoints", MOVED, AS_USUAL, CLOSED)  # the first that any name has is shown
 _WITHOUT_PODS = {"OnlyElsewhere", "NoEndpoints", ReachProblem.PeersLeftOut.reason}  # reasons of Reachable
 _CLOSING = {Reason.CLOSED, Reason.NO_GLOBAL_NAMES}
 _FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
@@ -180,6 +182,8 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         no_global_names=all(name.is_local for name in names),
         only_asked_names=name.only_asked_names,
         rollouts=max((each.rollouts for each in names), key=len),
+        moved_from=dict(name.losses or ()),
+        unready=() if name.here or name.called or not name.others else name.unready,
     )
     while details.rollouts and len(msgspec.json.encode(details)) > STATUS_MESSAGE_CHARACTERS.value:
         details = msgspec.structs.replace(details, rollouts=details.rollouts[:-1])  # a cut text is no JSON
@@ -235,10 +239,11 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     more = [f"{name.more_called} more"] if name.more_called else []
     called = ", ".join([*(["this cluster"] if name.here else []), *name.called, *more])
     causes = [f"{each.cluster if each.peer else 'this cluster'} {each.route.text}" for each in name.unusual]
+    if dict(name.losses or ()).keys() - {each.cluster for each in name.unusual}:
+        causes.insert(0, f"this cluster {Reason.NO_ENDPOINTS.text}")  # only then does it lack a route
     if name.steered_by:
         causes.append(f"the annotations in cluster {name.steered_by} decide")
-    uses_own_endpoints = not name.routes.diverted_by or name.routes.is_skipped
-    if reason == NO_WAY and uses_own_endpoints:
+    if reason == NO_WAY and name.uses_own_endpoints:
         rest = [f"they still go to {called}, because nothing else is left"] if called else []
         return false(
             ROUTED, reason, "; ".join([f"calls to {name.host} have no path that works", *causes, *rest])
@@ -253,7 +258,11 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     if not called:
         obstacles = {each for other in names for each in other.obstacles}
         left_out = sorted(each for each in obstacles if each.code == ReachProblem.PeersLeftOut.code)
-        return false(ROUTED, reason, _text(left_out) or f"no cluster has a ready endpoint for {name.host}")
+        texts = (
+            f"no cluster has a ready endpoint for {name.host}",
+            *(f"{to} {UNREADY}" for to in name.unready),
+        )
+        return false(ROUTED, reason, _text(left_out) or "; ".join(texts))
     return _with_backends(name, reason, [f"calls to {name.host} go to {called}", *causes])
 
 
@@ -274,7 +283,7 @@ def _by_routes(name: FederatedName) -> Condition:
     if name.routes.cut_off:
         return false(ROUTED, BACKEND_CUT_OFF, name.routes.cut_off)
     text = f"calls to {name.host} go to the backends of {name.routes.diverted_by}"
-    return _with_backends(name, "AsUsual", [text])
+    return _with_backends(name, AS_USUAL, [text])
 
 
 def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Condition:
@@ -296,7 +305,7 @@ def _routed_reason(name: FederatedName) -> str:
         if any(to.route.reason is Reason.LEFT_OUT for to in name.unusual):
             return NO_WAY
         return CLOSED if any(each.route.reason in _CLOSING for each in name.unusual) else "NoEndpoints"
-    return MOVED if name.effect is Effect.MOVED else "AsUsual"
+    return MOVED if name.has_moved else AS_USUAL
 
 
 def _conflict(every: Iterable[Diagnostic]) -> Condition:

@@ -26,7 +26,9 @@ from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.retry import TokenBucket
+from peerd.model.troubles import Loss
 from peerd.publish import gateway_conditions as gateways
+from peerd.publish.call_watch import CallWatch
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
 from peerd.publish.first_statuses import FirstStatuses
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
@@ -55,7 +57,7 @@ class StatusPublisher:
     """Publishes statuses. Call all methods from the same event loop.
 
     Args:
-        clock: only its monotonic time is used.
+        clock: its wall-clock time only dates the troubles of calls.
         peer: returns the connection behind an istio-remote Gateway; None if peerd does not dial it.
         path: returns the state of the path to the endpoints behind an istio-remote Gateway.
         gateway: returns the state of a Gateway that peerd runs.
@@ -83,6 +85,7 @@ class StatusPublisher:
         remote = () if self._with_istiod else (gateways.REMOTE_CONTROLLER,)
         self._controllers = frozenset({gateways.EAST_WEST_CONTROLLER, *remote})
         self._objects: dict[str, dict[ObjectKey, KubeObject]] = {kind: {} for kind in STATUS_KINDS}
+        self.calls = CallWatch(settings.cluster_id, self._written)
         self._names = SteadyNames()
         self._service_names: dict[str, dict[str, None]] = {}  # the keys of names, by service
         self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object
@@ -125,7 +128,7 @@ class StatusPublisher:
             self._writer.ensure(ref, None)
 
     def update_names(self, changes: Iterable[tuple[str, FederatedName | None]]) -> None:
-        for key, derived in changes:
+        for key, derived in self.calls.update(changes, self._clock.time()):
             previous = self._names.shown.get(key)
             name = without_noise(None if self._started is None else previous, derived)
             if previous is not None:
@@ -138,6 +141,10 @@ class StatusPublisher:
                 self._service_names.setdefault(name.service, {})[key] = None
             for service in dict.fromkeys(state.service for state in (previous, name) if state):
                 self._name_changed(service, is_visible=name != previous)
+
+    def _written(self, service: str) -> tuple[StatusCondition, ...]:
+        value = self._objects["Service"].get(ObjectKey.parse(service))
+        return () if value is None else _conditions(value)
 
     def _name_changed(self, service: str, *, is_visible: bool) -> None:
         key = ObjectKey.parse(service)
@@ -157,6 +164,13 @@ class StatusPublisher:
     def is_large_mesh(self) -> bool:
         """Whether the Services are too many to follow each fault of a peer."""
         return len(self._with_peers) > PROMPT_STATUSES.value
+
+    def link_tells_move(self, service: str) -> bool:
+        """Whether moved calls need no Event, because in a large mesh the link tells of a fault or drain."""
+        names = (self._names.shown[key] for key in self._service_names.get(service, ()))
+        return self.is_large_mesh and all(
+            loss is not Loss.PODS for name in names for _, loss in name.losses or ()
+        )
 
     def update_diagnostics(
         self, key: str, previous: Iterable[Diagnostic], current: Iterable[Diagnostic]
@@ -187,6 +201,7 @@ class StatusPublisher:
     def start(self) -> None:
         """Allow `flush` to write. Call this when all objects that existed at the start are known."""
         self._started = self._links.started = self._clock.monotonic()
+        self.calls.start()
 
     @property
     def pending(self) -> int:
@@ -197,6 +212,7 @@ class StatusPublisher:
         if self._started is None:
             return
         now = self._clock.monotonic()
+        self.update_names(self.calls.scaled_down(self._clock.time()))
         self._mark_due(now)
         changed, self._changed = self._changed, {}
         for kind, key in sorted(changed, key=lambda place: place[0] == "ServiceExport"):
@@ -280,7 +296,7 @@ class StatusPublisher:
     def _service(self, value: KubeObject) -> tuple[Condition, ...]:
         name = str(value.key)
         keys = self._service_names.get(name, {})
-        names = [self._names.shown[key] for key in keys]
+        names = [self.calls.with_moves_of_backends(self._names.shown[key]) for key in keys]
         if isinstance(value, ServiceExport):
             problems = self._diagnostics.get(f"ServiceExport/{name}", {}).values()
             return export_conditions(self._cluster, names, problems)

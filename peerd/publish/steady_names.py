@@ -90,7 +90,8 @@ def _lacks(name: FederatedName) -> set[object]:
     backends = [name.routes] if name.routes.idle_backends or name.routes.cut_off else []
     clusters = (to.cluster for to in name.unusual if to.route.reason.is_of_pods)
     of_backends = ((to.host, cluster) for to in name.routes.backends for cluster in to.without_pods)
-    return {*name.obstacles, *ours, *backends, *clusters, *of_backends}
+    unready = [] if name.here or name.called or not name.others else [name.unready]
+    return {*name.obstacles, *unready, *ours, *backends, *clusters, *of_backends}
 
 
 def _rest(name: FederatedName) -> object:

@@ -12,8 +12,8 @@ from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.limits import STATUS_NAMES
-from peerd.model.federation import FederatedName, RouteStatus
-from peerd.model.routing import Effect, Reason, effect_of
+from peerd.model.federation import FederatedName, FederatedService, RouteStatus
+from peerd.model.routing import ClusterRoute, Effect, Reason, effect_of
 
 _NO_ROUTES = RouteStatus()
 
@@ -35,6 +35,9 @@ class NameStatus:
         self._routed = tables.exports.routed.table
         self._local_host = given.global_services.local_host
         self._routing = tables.routing
+        self._cluster = given.settings.cluster_id
+        self._has_pods = tables.exports.has_pods
+        self._imports = given.global_services.imports
         self._mode = given.settings.mode
         self._only_asked_names = given.settings.only_asked_names
         self._scoped = given.global_services.scoped
@@ -73,6 +76,11 @@ class NameStatus:
             (each for each in routes if each.route.reason is not Reason.SERVING or each.route.part),
             key=lambda each: (each.route.effect is Effect.NONE, not each.route.part, each.cluster),
         )
+        offers = self._idle_offers(ctx, service, unusual[: STATUS_NAMES.value])
+        unready = [cluster for cluster, offer in offers.items() if offer.pods_unready]
+        scoped = None if is_serving else ctx.get(self._scoped, service)
+        if scoped is not None and self._has_pods(ctx, scoped.info.key):
+            unready.append(self._cluster)
         return FederatedName(
             service=service,
             host=first.host,
@@ -97,7 +105,17 @@ class NameStatus:
             routes=(self._backends and ctx.same(self._backends)) or _NO_ROUTES,
             lacks_window=own and self._lacks_window(ctx, service),
             rollouts=ctx.find(self._rollouts.running, service)[: STATUS_NAMES.value] if own else (),
+            unready=tuple(sorted(unready)),
+            has_sidecars=any(offer.sidecars for offer in offers.values()),
         )
+
+    def _idle_offers(
+        self, ctx: Context, service: str, routes: list[ClusterRoute]
+    ) -> dict[str, FederatedService]:
+        """Return what the peers without a ready endpoint announce, by cluster."""
+        idle = (to for to in routes if to.peer and to.route.reason is Reason.NO_ENDPOINTS)
+        imports = (ctx.get(self._imports, (to.peer, service)) for to in idle)
+        return {imported.origin.cluster: imported.service for imported in imports if imported}
 
     def _lacks_window(self, ctx: Context, service: str) -> bool:
         """Return whether an edit in one cluster would at once end the grant of a peer's waypoint."""

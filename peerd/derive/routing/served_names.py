@@ -21,6 +21,7 @@ from peerd.model.address import Locality, Service
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.routing import USUAL, WHOLE, Effect, Reason, Route, effect_of
+from peerd.model.troubles import CallState, Trouble
 
 
 class ServedNames:
@@ -51,6 +52,8 @@ class ServedNames:
         self._assignments = assignments
         self._passages = tables.past.clusters.values if given.settings.mode.has_mirrors else {}
         self._plans = tables.routing.plans.values
+        self.troubles: Mapping[str, Trouble] | None = None
+        """Set by a peerd with an API server, which remembers where calls went before."""
 
     @property
     def root_namespace(self) -> str:
@@ -62,9 +65,21 @@ class ServedNames:
         return sorted(list(self._names))  # noqa: C414 (derivation may add a name while a thread sorts)
 
     def affected(self) -> list[str]:
-        """Return the keys of the names whose calls fail or avoid a cluster, sorted."""
+        """Return the keys of the names whose calls fail or have moved, sorted."""
+        if self.troubles is not None:
+            return sorted(dict(self.troubles))
         routes = list(self._unusual.items())
         return sorted(key for key, each in routes if effect_of(each) is not Effect.NONE)
+
+    def failed_over(self) -> set[str]:
+        """Return the `<namespace>/<name>` of the Services whose calls have left our Pods, and work."""
+        names = (
+            self._names.get(key)
+            for key, trouble in dict(self.troubles or {}).items()
+            if trouble.state is CallState.MOVED and self._cluster in trouble.clusters
+        )
+        ordinary = (name for name in names if name and name.key in self._hostnames)
+        return {f"{name.namespace}/{name.name}" for name in ordinary}
 
     def has(self, key: str, link: str) -> bool:
         """Return whether the peer behind *link* exports a hostname. The empty link is this cluster."""
@@ -129,6 +144,10 @@ class ServedNames:
         export = self._exports.get(f"{name.namespace}/{name.name}")
         fractions = assignment.fractions if (assignment := self._assignments.get(key)) else {}
         compared = self.differences.of(key)
+        effect, trouble = effect_of(unusual), None
+        if self.troubles is not None:
+            trouble = self.troubles.get(key)
+            effect = Effect.NONE if trouble is None else trouble.state.effect
         return ServedName(
             name=name.name,
             namespace=name.namespace,
@@ -137,7 +156,8 @@ class ServedNames:
                 _with_route(each, routes.get(each.gateway, USUAL), fractions) for each in clusters
             ),
             conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
-            effect=effect_of(unusual),
+            effect=effect,
+            trouble=trouble,
             steered_by="" if plan is None else plan.author,
             exported_to=None if export is None or export.audience is None else export.audience.names,
             differences=compared.differences,

@@ -162,10 +162,22 @@ class CheckProblem(Area):
         "{fix}",
         remedy="repair a cluster that serves them; `peerd check --only data,trust` says what fails",
     )
+    CallsHaveNoReadyPod = Error[str, str](
+        "calls to {names} find no ready Pod",
+        "{fix}",
+        means="a shared name has Pods, but none is ready in any cluster",
+        remedy="look at these Pods, and at the Service's condition Reachable in their cluster",
+    )
+    CallsHaveNoEndpoint = Warn[str, str](
+        "calls to {names} find no endpoint",
+        "{fix}",
+        means="no cluster has a Pod for a shared name, or for a backend of its routes",
+        remedy="start Pods, unless the Service is scaled to zero on purpose",
+    )
     CallsAvoidCluster = Warn[str, str, str](
         "calls to {names} avoid {cluster}",
         "{fix}",
-        means="calls go to other clusters, because one that serves them has a fault",
+        means="calls go to other clusters, because one has a fault, is drained or lacks Pods",
         remedy="repair that cluster, and the calls return; `peerd check --only data,trust` says what fails",
     )
 

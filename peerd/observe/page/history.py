@@ -10,12 +10,13 @@ from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.record import Record, shared
-from peerd.model.routing import Effect, Route
+from peerd.model.record import Record
+from peerd.model.routing import USUAL, ClusterRoute, Effect, Reason, Route
 from peerd.observe.page import verdicts
 from peerd.observe.page.verdicts import Paths, Verdict
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
+from peerd.publish.peer_faults import STANDING_BY
 
 _LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.INFO}
 _BACK = Verdict(Level.OK, "back", "it gets its usual calls again")
@@ -52,7 +53,7 @@ class History:
         self._of_names: deque[Change] = deque(maxlen=CHANGES.value)
         # The present state of each peer and of each unusual route, with the name of the cluster.
         self._peers: dict[ObjectKey, tuple[str, list[str]]] = {}
-        self._routes: dict[tuple[str, str], tuple[str, Verdict]] = {}
+        self._routes: dict[tuple[str, str], ClusterRoute] = {}
 
     def changes(self) -> tuple[Change, ...]:
         """Return the changes, the newest first."""
@@ -81,11 +82,11 @@ class History:
         for (name, link), each in commit.routes:
             before = self._routes.pop((name, link), None)
             if each is not None:
-                now = self._routes[name, link] = shared((each.cluster, _of_route(each.route)))
-                if now != before:
-                    groups[each.cluster, link, now[1]].append(name)
-            elif before is not None and self._names.has(name, link):
-                groups[before[0], link, _BACK].append(name)
+                self._routes[name, link] = each
+            known = each or (before if before and self._names.has(name, link) else None)
+            old, new = before.route if before else USUAL, each.route if each else USUAL
+            if known is not None and (verdict := self._of_change(name, old, new)):
+                groups[known.cluster, link, verdict].append(name)
         for service, obstacles in commit.obstacles:
             if obstacles is not None:
                 groups[self._cluster, "", _of_obstacles(obstacles)].append(service)
@@ -97,17 +98,30 @@ class History:
             first = tuple(sorted(names)[: CHANGE_NAMES.value])
             _add(self._of_names, Change(self._clock.time(), cluster, link, (verdict,), first, len(names)))
 
+    def _of_change(self, name: str, old: Route, new: Route) -> Verdict | None:
+        """Judge the change of one cluster's route. Only a change that moves or fails calls is a warning."""
+        if (old.text, old.effect, old.is_called) == (new.text, new.effect, new.is_called):
+            return None
+        text = f"it {new.text}" + (f"; its share was {old.percent:g} %" if old.part else "")
+        if new.is_called and not old.is_called and old.reason in STANDING_BY and not new.last:
+            is_failover = name in (self._names.troubles or ())
+            return Verdict(
+                Level.WARNING if is_failover else Level.INFO, "takes over", f"it stood by; now {text}"
+            )
+        if new == USUAL and old.reason is not Reason.SERVING:
+            return _BACK
+        word = new.reason.replace("-", " ")
+        if new.effect is Effect.MOVED and not new.is_called:
+            return (
+                Verdict(Level.WARNING, "dropped", text) if old.is_called else Verdict(Level.INFO, word, text)
+            )
+        return Verdict(_LEVELS[new.effect], word, text)
+
 
 def _add(changes: deque[Change], change: Change) -> None:
     if len(changes) == changes.maxlen:
         hit(CHANGES)
     changes.append(change)
-
-
-def _of_route(route: Route) -> Verdict:
-    is_dropped = route.effect is Effect.MOVED and not route.is_called
-    word = "dropped" if is_dropped else route.reason.replace("-", " ")
-    return Verdict(_LEVELS[route.effect], word, f"it {route.text}")
 
 
 def _of_obstacles(obstacles: tuple[Diagnostic, ...]) -> Verdict:

@@ -1,10 +1,12 @@
 """The first view of the page: this cluster, and a table of everything else."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from peerd import __version__
 from peerd.model.diagnostic import Level
+from peerd.model.routing import Effect
 from peerd.observe.debug import Snapshot
 from peerd.observe.flows import Flow, State, mesh_traffic
 from peerd.observe.mesh import MeshCluster, mesh
@@ -48,19 +50,31 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
         tables.problems(snapshot, snapshot.diagnostics),
     )
     own = tuple(cluster_verdicts(snapshot, clusters))
+    calls = [tables.calls(snapshot, choice)] if snapshot.troubles else []
     return document(
         snapshot,
         choice,
         ("Cluster", snapshot.cluster),
-        _summary(own, shown),
+        _summary(own, shown, _about_calls(snapshot)),
         _tools(choice, shown),
+        *(draw(table, choice) for table in calls),
         _cluster(snapshot, own, _picture(snapshot, clusters, counted.flows)),
         *(draw(table, choice) for table in shown),
         draw_changes(facts.changes, snapshot.taken_at, choice),
     )
 
 
-def _summary(own: Iterable[tuple[str, Verdict]], shown: Sequence[Table]) -> tuple[Level, Markup]:
+def _about_calls(snapshot: Snapshot) -> str:
+    """Return the sentences with which the page begins while calls fail or have moved."""
+    effects = Counter(trouble.state.effect for trouble in (snapshot.troubles or {}).values())
+    return "".join(
+        f"Calls to {count:,} name{'s' * (count > 1)} {verb}. "
+        for count, verb in ((effects[Effect.FAILING], "fail"), (effects[Effect.MOVED], "have moved"))
+        if count
+    )
+
+
+def _summary(own: Iterable[tuple[str, Verdict]], shown: Sequence[Table], calls: str) -> tuple[Level, Markup]:
     """Return the worst level, and one sentence with links to everything of that level."""
     cluster = max(verdict.level for _, verdict in own)
     levels = [table.levels for table in shown]
@@ -78,7 +92,8 @@ def _summary(own: Iterable[tuple[str, Verdict]], shown: Sequence[Table]) -> tupl
             links.append(element("a", text, href=f"#{table.id}"))
     # As in "a, b and c".
     between = ["", *[", "] * (len(links) - 2), " and "][: len(links)]
-    return level, join(_OPENINGS[level], *zip(between, links, strict=True), ".")
+    opening = f"{calls}Look at " if calls else _OPENINGS[level]
+    return level, join(opening, *zip(between, links, strict=True), ".")
 
 
 def _amount(table: Table, count: int) -> str:

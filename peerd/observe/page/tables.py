@@ -1,4 +1,4 @@
-"""The tables: peers, shared names, clients, the mesh, problems in objects."""
+"""The tables: calls, peers, shared names, clients, the mesh, problems in objects."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -11,6 +11,7 @@ from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.routing import Reason
+from peerd.model.troubles import CallState
 from peerd.observe.debug import Snapshot, StreamView
 from peerd.observe.mesh import MeshCluster
 from peerd.observe.page import verdicts
@@ -21,6 +22,21 @@ from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.peers import PeerSnapshot
 
 _ORDINARY = "Ordinary name"
+
+
+def calls(snapshot: Snapshot, choice: Choice) -> Table:
+    """List the names that have no endpoint, and then those whose calls have moved. The latest are first."""
+    troubles = snapshot.troubles or {}
+
+    def show(key: str) -> Shown:
+        verdict, since = verdicts.of_trouble(troubles[key]), age(troubles[key].since, snapshot.taken_at)
+        return Shown(key.partition("/")[2], "", (verdict,), (since,), href=choice.view(name=key))
+
+    keys = sorted(
+        troubles, key=lambda key: (troubles[key].state is CallState.MOVED, -troubles[key].since, key)
+    )
+    rows = [Row(troubles[key].state.level, key, key) for key in keys]
+    return Table("calls", "Calls", "name", ("Name", "Since"), rows, show, "")
 
 
 def peers(snapshot: Snapshot, choice: Choice) -> Table:

@@ -16,6 +16,7 @@ from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, AUTHORIZATION, SHORT_NAMES
 from peerd.model.routing import FAULT_FIXES, Affected, Effect, Reason
 from peerd.model.traffic import UNKNOWN, Pair
+from peerd.model.troubles import CallState, Trouble
 from peerd.observe.debug import (
     Snapshot,
     StreamView,
@@ -248,8 +249,21 @@ _NO_FAULTS = frozenset(
 )
 
 
+_WORDS = {
+    CallState.NO_PATH: "not reachable",
+    CallState.NOT_READY: "not ready",
+    CallState.NO_ENDPOINTS: "not served",
+    CallState.MOVED: "moved",
+}
+
+
+def of_trouble(trouble: Trouble) -> Verdict:
+    rest = f"; calls go to {some(trouble.called)}" if trouble.state is CallState.MOVED else ""
+    return Verdict(trouble.state.level, _WORDS[trouble.state], trouble.cause + rest, trouble.fix)
+
+
 def served_name(name: ServedName) -> tuple[Verdict, ...]:
-    found = [_service(name.clusters, name.effect)]
+    found = [of_trouble(name.trouble) if name.trouble else _service(name.clusters, name.effect)]
     if name.conflict:
         advice = see(
             "services", "Make the Services equal in all clusters. Until then the oldest Service wins."

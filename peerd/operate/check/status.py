@@ -1,10 +1,13 @@
-"""The report on one screen, for `peerd status`: the peers, the worst problems, and a verdict."""
+"""The report on one screen, for `peerd status`: the calls, the peers, the worst problems, and a verdict."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 
 from peerd.model.diagnostic import Level
+from peerd.model.keys import DRAINING_WEIGHT
 from peerd.model.printable import columns, some
+from peerd.model.problems.checks import CheckProblem
+from peerd.operate.check.calls import worst_first
 from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.conditions_only import is_asked, is_down, why_conditions_may_be_stale, why_not_asked
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
@@ -16,8 +19,10 @@ from peerd.operate.control_plane import EMERGENCY_STOP
 from peerd.operate.errors import FINDINGS, NOT_ASKED
 from peerd.operate.links import Link, problem_of
 from peerd.operate.overview import BASICS
-from peerd.operate.trees import conditions
+from peerd.operate.times import age, moment, seconds_of
+from peerd.operate.trees import annotation, conditions
 from peerd.publish.conditions import ACCEPTED, CONNECTED, DATA_PLANE
+from peerd.publish.gateway_conditions import drained_in
 
 _MOST_PEERS, _MOST_PROBLEMS, _MOST_COMMANDS, _VERSION_WIDTH = 8, 5, 3, 30
 _VERSIONS = {"": "unknown", "0.1.0": "before 0.5.0"}  # the first four releases all say 0.1.0
@@ -31,6 +36,7 @@ _ONLY_PEERD_KNOWS = (
     "new connections to peers, istiod's flags and mirrors, certificates, peerd's rights, differences between"
     " policies, and the problems of other objects than Services and links"
 )
+_CALLS = "calls"
 _FIRST_STEPS = ("peers", "services")
 """The checks whose hints lead to the first call."""
 
@@ -42,6 +48,10 @@ def exit_code(mesh: Mesh, report: Report) -> int:
 
 def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[str]:
     """Yield the lines to print. *access* has the options with which a further command reaches the mesh."""
+    code, shown = exit_code(mesh, report), merged(report, only_problems=True)
+    of_calls = sorted(_problems(shown, {_CALLS}), key=lambda problem: worst_first(problem[1]))
+    problems = _problems(shown, IDS)
+    yield from _listed(of_calls, report.now)
     for here, section in zip(mesh.clusters, report.sections, strict=False):
         yield _heading(here)
         if not (here.problem or here.awaits_join or is_asked(here)) and (why := _why_unknown(here)):
@@ -51,16 +61,10 @@ def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[s
         with suppress(UnknownError):
             yield from _peers(here, mesh, section)
     yield ""
-    code, shown = exit_code(mesh, report), merged(report, only_problems=True)
-    problems = _problems(shown)
-    for place, finding in problems[:_MOST_PROBLEMS]:
-        yield f"{finding.level.name} {place}: " + "; ".join(filter(None, (finding.text, finding.reason)))
-        yield from _some_commands("  fix: ", finding.fixes)
-    if len(problems) > _MOST_PROBLEMS:
-        yield f"and {len(problems) - _MOST_PROBLEMS} more"
-    if problems:
-        yield ""
+    yield from _listed(_problems(shown, set(IDS) - {_CALLS}))
     verdict = "The mesh works, but needs a look" if problems and not code else _VERDICTS[code]
+    if not code and any(finding.code == CheckProblem.CallsHaveNoEndpoint.code for _, finding in of_calls):
+        verdict = "Some names have no endpoint"
     unasked = [here for here in mesh.clusters if not is_asked(here) and not _why_unknown(here)]
     yield f"{verdict}: {total(shown, with_unknown=not unasked)}."
     if unasked:
@@ -70,6 +74,21 @@ def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[s
         yield from _some_commands("Next: ", list(dict.fromkeys(step.fix for step in steps)))
     if code or problems or report.count(Level.UNKNOWN):
         yield f"Details: {peerd_command('check', (here.context for here in mesh.clusters), *access)}"
+
+
+def _listed(problems: Sequence[tuple[str, Finding]], now: float | None = None) -> Iterator[str]:
+    """Yield the first *problems*. With the time *now*, also say since when each has lasted."""
+    for place, finding in problems[:_MOST_PROBLEMS]:
+        began = seconds_of(finding.since)
+        yield f"{finding.level.name} {place}: " + "; ".join(filter(None, (finding.text, finding.reason)))
+        if began and now is not None:
+            works = finding.works and f"; still works: {finding.works}"
+            yield f"  since {moment(began, now)} ({age(now - began)}){works}"
+        yield from _some_commands("  fix: ", finding.fixes)
+    if len(problems) > _MOST_PROBLEMS:
+        yield f"and {len(problems) - _MOST_PROBLEMS} more"
+    if problems:
+        yield ""
 
 
 def _some_commands(prefix: str, commands: Sequence[str]) -> Iterator[str]:
@@ -118,6 +137,9 @@ def _heading(here: ClusterFacts) -> str:
     facts = [f"peerd {_own_version(here)} in mode {here.mode}" if is_asked(here) else "peerd runs"]
     with suppress(UnknownError):
         facts.append(f"shared Services: {len(exported(here))}")
+    with suppress(UnknownError):
+        weights = {annotation(tree, DRAINING_WEIGHT.name) for tree in here.gateways} - {"", "0"}
+        facts += (f"drained with the weight {weight}" for weight in sorted(weights))
     return f"{here.name}: {'; '.join(facts)}"
 
 
@@ -128,11 +150,11 @@ def _peers(here: ClusterFacts, mesh: Mesh, section: Section) -> Iterator[str]:
     for finding in (finding for result in section.results for finding in result.line.findings):
         if finding.object in worst and not (by_conditions and finding.level is Level.UNKNOWN):
             worst[finding.object] = max(worst[finding.object], finding.level)
-    links = sorted(here.links, key=lambda link: worst[link.object], reverse=True)
+    links = sorted(here.links, key=lambda link: (worst[link.object], bool(_drain(link))), reverse=True)
     rows = [
         (
             link.peer,
-            _HEALTH.get(worst[link.object], "ok"),
+            ", ".join(filter(None, (_HEALTH.get(worst[link.object]), _drain(link)))) or "ok",
             _written_state(link) if by_conditions else _state(link),
             str(max((row.services for row in link.rows.values()), default="-")),
             _peer_version(link, mesh),
@@ -146,6 +168,13 @@ def _peers(here: ClusterFacts, mesh: Mesh, section: Section) -> Iterator[str]:
     if rest := links[_MOST_PEERS:]:
         versions = sorted({_peer_version(link, mesh) for link in rest})
         yield f"  and {len(rest)} more, with version {some(versions)}"
+
+
+def _drain(link: Link) -> str:
+    """Return words for a drained peer, or "". Without peerd's answer, only the link's condition tells."""
+    written = drained_in(conditions(link.tree).get(CONNECTED, {}).get("message", ""))
+    percent = max((row.draining for row in link.rows.values()), default=written)
+    return {0: "", 100: "drained"}.get(percent, f"drained {percent} %")
 
 
 def _state(link: Link) -> str:
@@ -174,7 +203,7 @@ def _versions(told: set[str]) -> str:
     return " and ".join(_VERSIONS.get(version, version[:_VERSION_WIDTH]) for version in sorted(told or {""}))
 
 
-def _problems(report: Report) -> list[tuple[str, Finding]]:
+def _problems(report: Report, checks: Collection[str]) -> list[tuple[str, Finding]]:
     """Return the errors, and then the warnings, each with its place. The checks' order puts causes first."""
     order = {check: position for position, check in enumerate(IDS)}
     results = [(section, result) for section in report.sections for result in section.results]
@@ -182,7 +211,7 @@ def _problems(report: Report) -> list[tuple[str, Finding]]:
         (f"{section.name} {result.line.part}".rstrip(), finding)
         for section, result in sorted(results, key=lambda each: order[each[1].check.id])
         for finding in result.line.findings
-        if finding.level >= Level.WARNING
+        if finding.level >= Level.WARNING and result.check.id in checks
     ]
     return sorted(problems, key=lambda problem: problem[1].level, reverse=True)
 

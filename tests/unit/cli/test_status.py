@@ -217,3 +217,17 @@ def test_without_a_ready_peerd_status_and_check_name_the_emergency_stop(pods):
     assert "emergency-stop.md" in status_of(east).output
     _, finding = one(writer(east, mesh(east)))
     assert ("emergency-stop.md" in finding.works, "are served" in finding.works) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("weight", "message", "shown"),
+    [
+        (100, "; it is drained: no new connections", "drained"),
+        (75, "; it is drained by 75 %", "drained 75 %"),
+    ],
+)
+def test_a_drained_peer_is_not_called_ok(weight, message, shown):
+    unasked = read_only("east", "west")
+    unasked.links[0].tree["status"]["conditions"].append(condition(CONNECTED, message=message))
+    for east in (east_with(west={"draining": weight}), unasked):
+        assert rows(status_of(east))[2].startswith(f"west {shown} ")

@@ -45,6 +45,7 @@ def test_a_small_mesh_is_one_page():
         "steered_by": "",
         "differences": [],
         "not_compared": [],
+        "trouble": None,
     }
 
 

@@ -118,3 +118,12 @@ async def test_a_flapping_link_shows_each_failure_at_once_and_is_written_twice_a
         await rig.work(5)
         assert path is Path.RECOVERING or rig.west[DATA_PLANE].endswith(path.value[0])
     assert len(rig.api.writes) <= 5 + 2 * 5
+
+
+@pytest.mark.parametrize(("reason", "has_event"), [(Reason.DRAINED, False), (Reason.NO_ENDPOINTS, True)])
+async def test_in_a_large_mesh_a_move_without_a_fault_does_not_wait(reason, has_event):
+    rig = await started(120)
+    route(rig, [0], Route(reason, 0))
+    await rig.work(12)
+    assert routed(rig, 1) == {"True, Moved": 1}
+    assert rig.statuses.link_tells_move("shop/s0") != has_event
