@@ -609,6 +609,9 @@ PAGE_ROWS = Limit("page_rows", 50, "rows",
 CHANGES = Limit("changes", 200, "changes",
     "The oldest change is forgotten.",
     "The dashboard remembers this many changes of peers, and as many of global names.")
+METRIC_NAMES = Limit("metric_names", 100, "names",
+    "Further names in the same state are only counted, and get no alert of their own.",
+    "A dead peer can move the calls of all names, and each name would be a series in Prometheus.")
 CHANGE_NAMES = Limit("change_names", 100, "names",
     "Further names are only counted. The change is then shown for all names of its cluster.",
     "One change on the dashboard can concern all names of a peer.")

@@ -1,9 +1,10 @@
 """`/metrics`: metrics that istiod also has (istiod_metrics.py), and our own."""
 
 from collections import Counter
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Mapping
 from copy import copy
 from functools import partial
+from heapq import nsmallest
 
 from prometheus_client import ProcessCollector, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -15,6 +16,7 @@ from peerd.identity.rotation import stages
 from peerd.model.diagnostic import Level
 from peerd.model.generated import IstiodFlags
 from peerd.model.routing import Affected
+from peerd.model.troubles import CallState, Trouble
 from peerd.observe.debug import PublishingView, Snapshot
 from peerd.observe.istiod_metrics import family, istiod_metrics, short
 from peerd.observe.mesh import linked_clusters
@@ -53,6 +55,8 @@ def _collect(snapshot: Snapshot) -> Iterator[Metric]:
     yield from _own(snapshot)
     yield from _certificates(snapshot)
     yield from _peers(snapshot)
+    if snapshot.troubles is not None:
+        yield from _calls(snapshot.troubles)
     if snapshot.publishing is not None:
         yield from _publishing(snapshot.publishing)
     if snapshot.istiod is not None:
@@ -91,6 +95,9 @@ def _certificates(snapshot: Snapshot) -> Iterator[Metric]:
     unused = sum(not stage.is_next and not stage.obstacles for stage in idle)
     yield GaugeMetricFamily("peerd_roots_unused", "Old roots that no known cluster needs.", unused)
     above = *own.chain, *(root for root in own.roots if root.key_sha256 == own.root)
+    if above:
+        left = min(ca.not_after for ca in above) - snapshot.taken_at
+        yield GaugeMetricFamily("peerd_ca_expiry_seconds", "Time until this cluster's CA or root ends.", left)
     ending = any(
         expiry_problem(ca.not_after - snapshot.taken_at, ca.not_after - ca.not_before) for ca in above
     )
@@ -118,6 +125,8 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
     yield family("peerd_peer_received_bytes", text, "gateway", received)
     drift = ((gateway, bool(peer.remote.outdated)) for gateway, peer in peers)
     yield family("peerd_peer_address_drift", "1 while the Gateway has an outdated address.", "gateway", drift)
+    drains = ((gateway, peer.remote.draining) for gateway, peer in peers)
+    yield family("peerd_peer_draining", "The percentage by which the peer is drained.", "gateway", drains)
     answers = (
         (gateway, path in {Path.REACHED, Path.RECOVERING})
         for gateway, peer in peers
@@ -134,6 +143,22 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
     yield GaugeMetricFamily("peerd_withheld_names", "Names withheld from ztunnels.", snapshot.withheld)
     text = "1 while withheld names wait for this peer's answer."
     yield family("peerd_withheld_for_peer", text, "gateway", ((each, 1) for each in snapshot.withheld_for))
+
+
+def _calls(troubles: Mapping[str, Trouble]) -> Iterator[Metric]:
+    """List the oldest names of each state. Their series stay, so that an alert's delay can pass."""
+    by_state: dict[CallState, list[tuple[float, str]]] = {state: [] for state in CallState}
+    for key, trouble in troubles.items():
+        by_state[trouble.state].append((trouble.since, key))
+    counts = ((state.value, len(names)) for state, names in by_state.items())
+    yield family("peerd_troubled_names", "Names whose calls fail or have moved.", "state", counts)
+    listed = (
+        ((*key.split("/", 1), state.value), since)
+        for state, names in by_state.items()
+        for since, key in nsmallest(limits.METRIC_NAMES.value, names)
+    )
+    text = "When the calls of a name began to fail or moved, in Unix time."
+    yield family("peerd_name_trouble_since", text, "service_namespace host state", listed)
 
 
 def _publishing(view: PublishingView) -> Iterator[Metric]:

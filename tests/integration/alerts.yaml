@@ -38,7 +38,7 @@ tests:
       - {series: 'citadel_server_root_cert_expiry_seconds{instance="a"}', values: 259200000-60x120}
       # Of an istiod in the same cluster.
       - {series: 'citadel_server_cert_chain_expiry_seconds{instance="istiod"}', values: 3600x120}
-      - {series: 'peerd_limit_hits_total{instance="a",limit="kube_writes"}', values: 0x20 50x100}
+      - {series: 'peerd_limit_hits_total{instance="a",limit="peer_objects"}', values: 0x20 50x100}
       - {series: 'peerd_diagnostics{instance="a",severity="error"}', values: 0x20 1x5 0x95}
       - {series: 'peerd_diagnostics{instance="a",severity="warning"}', values: 4x120}
     alert_rule_test:
@@ -102,7 +102,7 @@ tests:
       - {series: 'peerd_withheld_for_peer{instance="a",gateway="mesh/west"}', values: 1x120}
       - {series: 'pilot_total_xds_rejects_total{instance="a",type="wds"}', values: 0x115 1x5}
       - {series: 'citadel_server_cert_chain_expiry_seconds{instance="a"}', values: 180000-60x120}
-      - {series: 'peerd_limit_hits_total{instance="a",limit="kube_writes"}', values: 0+50x120}
+      - {series: 'peerd_limit_hits_total{instance="a",limit="peer_objects"}', values: 0+50x120}
       - {series: 'peerd_diagnostics{instance="a",severity="error"}', values: 2x120}
     alert_rule_test:
       - alertname: PeerdDown
@@ -297,11 +297,11 @@ tests:
       - alertname: PeerdLimit
         eval_time: 2h
         exp_alerts:
-          - exp_labels: {limit: kube_writes, severity: warning}
+          - exp_labels: {limit: peer_objects, severity: warning}
             exp_annotations:
-              summary: peerd reaches its limit kube_writes all the time
+              summary: peerd reaches its limit peer_objects all the time
               description: >-
-                For 10 minutes limit kube_writes has refused, cut or delayed something. Only the peer, client or
+                For 10 minutes limit peer_objects has refused or cut something. Only the peer, client or
                 object that reaches it is affected.
               runbook_url: docs/reference/limits.md#limits-of-peerd
       - alertname: PeerdProblems
@@ -353,3 +353,43 @@ tests:
                 Without its peerd, that cluster's east-west gateway misses new Pods. Pause rollouts there, because
                 calls to a Service fail once its Pods have been replaced.
               runbook_url: docs/reference/guarantees.md#what-an-event-costs
+
+  - name: only a name that stays without endpoints has an alert, and pacing has none
+    interval: 1m
+    input_series:
+      - {series: 'peerd_name_trouble_since{cluster="east",host="db",state="not-ready"}', values: 60x30}
+      - {series: 'peerd_name_trouble_since{cluster="east",host="guarded",state="no-path"}', values: 60x30}
+      - {series: 'peerd_name_trouble_since{cluster="east",host="batch",state="no-endpoints"}', values: 60x30}
+      - {series: 'peerd_name_trouble_since{cluster="east",host="search",state="moved"}', values: 60x30}
+      - {series: 'peerd_name_trouble_since{cluster="east",host="first",state="not-ready"}', values: _ 60 stale}
+      - {series: 'peerd_name_trouble_since{cluster="east",host="second",state="not-ready"}', values: _ _ 120 stale}
+      - {series: 'peerd_peer_failing_names{cluster="east",gateway="mesh/west"}', values: 0x30}
+      - {series: 'peerd_name_trouble_since{cluster="north",host="far",state="no-path"}', values: 60x30}
+      - {series: 'peerd_peer_failing_names{cluster="north",gateway="mesh/west"}', values: 1x30}
+      - {series: 'peerd_limit_hits_total{limit="snapshot_pause"}', values: 0+2x30}
+      - {series: 'peerd_limit_hits_total{limit="probed_services"}', values: 0+60x30}
+    alert_rule_test:
+      - {alertname: PeerdLimit, eval_time: 30m, exp_alerts: []}
+      - {alertname: PeerdServiceDown, eval_time: 0m, exp_alerts: []}
+      - {alertname: PeerdServiceHasNoPods, eval_time: 1m, exp_alerts: []}
+      - alertname: PeerdServiceDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {cluster: east, host: db, severity: critical}
+            exp_annotations:
+              summary: Calls to db fail
+              description: The name has Pods, but none is ready and reachable. `peerd status` names the cause.
+              runbook_url: docs/reference/checks.md#calls
+          - exp_labels: {cluster: east, host: guarded, severity: critical}
+            exp_annotations:
+              summary: Calls to guarded fail
+              description: The name has Pods, but none is ready and reachable. `peerd status` names the cause.
+              runbook_url: docs/reference/checks.md#calls
+      - alertname: PeerdServiceHasNoPods
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {cluster: east, host: batch, severity: warning}
+            exp_annotations:
+              summary: No cluster has a Pod for batch
+              description: Its calls fail. If it is scaled to zero on purpose, silence this alert for that host.
+              runbook_url: docs/reference/checks.md#calls

@@ -1,9 +1,11 @@
 """Each alert of the chart fires when it should, and not earlier."""
 
+import re
 from pathlib import Path
 
 import yaml
 
+from peerd.limits import LIMITS
 from tests.support.helm import promtool, template
 from tests.support.oracles.prometheus import ALERTS
 
@@ -31,3 +33,10 @@ def test_alerts_name_pages_where_the_project_is_published():
         links = {each["annotations"]["runbook_url"] for each in rule["spec"]["groups"][0]["rules"]}
         assert f"{start}reference/checks.md#peers" in links
         assert all(link.startswith(start) for link in links)
+
+
+def test_no_limit_raises_an_alert_if_work_only_waits():
+    (pattern,) = re.findall(r'limit!~"(.*?)"', ALERTS.read_text())
+    waiting = (limit for limit in LIMITS if re.search(r"\bwait\b|take turns", limit.effect))
+    pacing = {limit.name for limit in waiting if not re.search("refused|closed", limit.effect)}
+    assert pacing <= set(pattern.split("|")) <= {limit.name for limit in LIMITS}

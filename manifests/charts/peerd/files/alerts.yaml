@@ -118,6 +118,29 @@ groups:
             global names. `peerd multicluster check` lists them.
           runbook_url: docs/reference/checks.md#calls
 
+      # PeerdCallsFail stands for all names behind a broken peer.
+      - alert: PeerdServiceDown
+        expr: |-
+          min by (cluster, service_namespace, host) (
+            peerd_name_trouble_since{state="not-ready"}
+            or (peerd_name_trouble_since{state="no-path"} unless on (cluster) (peerd_peer_failing_names > 0))
+          )
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Calls to {{ $labels.host }} fail
+          description: The name has Pods, but none is ready and reachable. `peerd status` names the cause.
+          runbook_url: docs/reference/checks.md#calls
+
+      - alert: PeerdServiceHasNoPods
+        expr: min by (cluster, service_namespace, host) (peerd_name_trouble_since{state="no-endpoints"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: No cluster has a Pod for {{ $labels.host }}
+          description: Its calls fail. If it is scaled to zero on purpose, silence this alert for that host.
+          runbook_url: docs/reference/checks.md#calls
+
       - alert: PeerdAddressDrift
         expr: max by (cluster, gateway) (peerd_peer_address_drift) == 1
         for: 10m
@@ -238,14 +261,18 @@ groups:
             of that cluster, or old ones, and do not fail over.
           runbook_url: docs/reference/checks.md#mirrors
 
+      # A healthy mesh reaches the limits that only pace work or shorten a report.
       - alert: PeerdLimit
-        expr: sum by (cluster, limit) (increase(peerd_limit_hits_total[5m])) > 0
+        expr: |-
+          sum by (cluster, limit) (increase(
+            peerd_limit_hits_total{limit!~"merge_window|slice|new_services_seconds|reweighted_services|unfinished_peer_changes|status_rewrites|prompt_statuses|fault_rewrites|first_status_seconds|kube_writes|object_writes|events|events_per_object|probes|probed_addresses|probed_peers|probed_services|probe_connections|token_reviews_at_once|peer_dials|peer_syncs|peer_probes|peer_changes|peer_round|peer_frame_bytes|snapshot_pause|shared_traffic_pause|handshake_rate|large_request_bytes|caller_request_bytes|first_answer_bytes|response_bytes|status_names|status_message_characters|view_neighbours|changes|change_names"}[5m]
+          )) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: peerd reaches its limit {{ $labels.limit }} all the time
           description: >-
-            For 10 minutes limit {{ $labels.limit }} has refused, cut or delayed something. Only the peer, client or object
+            For 10 minutes limit {{ $labels.limit }} has refused or cut something. Only the peer, client or object
             that reaches it is affected.
           runbook_url: docs/reference/limits.md#limits-of-peerd
 
