@@ -331,6 +331,8 @@ async def leave(
     plan, dialogue = await plan_leave(leaving, staying, lost), Dialogue(session, clusters)
     if await dialogue.offer(plan, options, dry_run=dry_run, yes=yes):
         dialogue.conclude(plan)
+    if plan.leftovers:
+        session.codes.append(FINDINGS)
 
 
 async def _print(

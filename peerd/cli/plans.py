@@ -28,7 +28,7 @@ class Dialogue:
     def remarks(self, plan: Plan) -> None:
         for note in self._once(plan.notes):
             _say_lines(f"Note: {note}", error=self._error)
-        for problem in self._once(plan.problems, "context "):
+        for problem in (*self._once(plan.problems, "context "), *self._once(plan.leftovers)):
             _say_lines(f"peerd: error: {problem}", error=True)
 
     async def offer(self, plan: Plan, options: Options, *, dry_run: bool, yes: bool) -> bool:
@@ -53,7 +53,9 @@ class Dialogue:
         return False
 
     def conclude(self, plan: Plan) -> None:
-        if plan.steps:
+        if plan.leftovers:
+            say("Not finished: the errors above name what stays.")
+        elif plan.steps:
             say("Done.")
         else:
             say("This command has nothing to do." if plan.chores or plan.next else "There is nothing to do.")

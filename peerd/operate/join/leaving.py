@@ -1,10 +1,12 @@
 """The plan of `leave`. It has only the steps that are still missing."""
 
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import permutations
 
 from peerd.kube.resources import GATEWAY, SECRET
+from peerd.operate.check.facts import container_argument, containers
 from peerd.operate.clusters import peerd_command
 from peerd.operate.control_plane import PageError
 from peerd.operate.drain import served_only_by
@@ -23,9 +25,10 @@ from peerd.operate.join import (
 )
 from peerd.operate.join.journal import NAME
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
-from peerd.operate.links import Link
+from peerd.operate.links import Link, read_side
 from peerd.operate.plan.steps import Action, Write, delete
 
+_FROM_GIT = "for Git, see docs/platform/replace-a-cluster.md"
 FORGET = "`peerd leave --lost NAME --peers CONTEXTS` removes a lost cluster's root and links from the others"
 
 
@@ -36,18 +39,16 @@ async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Col
     """
     plan = Plan()
     plan.notes += (f"{site}: has not joined" for site in staying if not site.name)
-    plan.notes += (
-        f"{site}: peerd runs there, but NOTHING IS UNDONE without Secret {NAME}; restore that from a backup,"
-        " or remove peerd, links and roots where they come from"
-        for site in (*leaving, *staying)
-        if site.peerd and not site.name
-    )
     sites = [site for site in (*leaving, *staying) if site.name]
     names = {site: site.name or _former_name(plan, site, sites) for site in (*leaving, *sites)}
     links = {site: await linking.read_links(site) for site in sites}
     for name in lost:
         await _check_lost(plan, name, links)
     gone = {site: {*lost, *(names[other] for other in leaving)} for site in sites}
+    for site in (*leaving, *staying):
+        deleted = {link.key for link in links.get(site, ()) if site in leaving or link.cluster in gone[site]}
+        ending = {*lost, *(names[other] or _likely_name(other) for other in leaving)}
+        await _note_leftovers(plan, site, deleted, None if site in leaving else ending)
     leaving = [site for site in leaving if site.name]
     for site in leaving:
         linked = {link.cluster for link in links[site]}
@@ -96,6 +97,31 @@ def _former_name(plan: Plan, site: Site, joined: Sequence[Site]) -> str:
                 return name
     plan.notes.append(f"{site}: has not joined" + (f". If it was rebuilt: {FORGET}" if joined else ""))
     return ""
+
+
+def _likely_name(site: Site) -> str:
+    """Return the name of a cluster without a journal: that in its peerd's arguments, or else its context."""
+    told = (container_argument(each, "--cluster-id") for each in containers(site.peerd)) if site.peerd else ()
+    return next(filter(None, told), str(site))
+
+
+async def _note_leftovers(plan: Plan, site: Site, deleted: set[str], ending: set[str] | None) -> None:
+    """Note what should go, but is not *deleted*: the links to the *ending* clusters, or with None all."""
+    if site.peerd and not site.name:
+        (plan.leftovers if ending is None else plan.notes).append(
+            f"{site}: peerd runs there, but NOTHING IS UNDONE without Secret {NAME}; restore that from a"
+            f" backup, or remove peerd, links and roots where they come from ({_FROM_GIT})"
+        )
+    links: Sequence[Link] = await linking.read_all_links(site)
+    if ending and not all(link.cluster for link in links):
+        with suppress(NotDoneError, PageError):  # only peerd knows where such a link leads
+            links = (await read_side(site.cluster)).links
+    plan.leftovers += (
+        f"{site}: the link to {link.cluster or 'an unknown cluster'} STAYS; remove Gateway {link} where it"
+        f" comes from ({_FROM_GIT})"
+        for link in links
+        if link.key not in deleted and (ending is None or link.cluster in {"", *ending})
+    )
 
 
 def _check_absent(plan: Plan, site: Site, absent: Collection[str]) -> None:

@@ -41,11 +41,15 @@ def trusted_namespaces(site: Site) -> set[str]:
 
 async def read_links(site: Site) -> list[Link]:
     """Return the links that name their cluster. This needs no running peerd."""
+    return [link for link in await read_all_links(site) if link.cluster]
+
+
+async def read_all_links(site: Site) -> list[Link]:
     client = site.cluster.client
     lists = [
         await client.list(GATEWAY, each, empty_on={NOT_FOUND}) for each in sorted(trusted_namespaces(site))
     ]
-    return [each for trees in lists for each in find_links(trees, {}) if each.cluster]
+    return [each for trees in lists for each in find_links(trees, {})]
 
 
 def _issuer(site: Other) -> str:

@@ -228,6 +228,8 @@ class Plan:
     steps: list[Step] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    leftovers: list[str] = field(default_factory=list)
+    """What `leave` should remove and cannot. It does the rest, and then fails."""
     chores: list[str] = field(default_factory=list)
     """What the operator must do after the steps."""
     next: list[str] = field(default_factory=list)

@@ -18,7 +18,7 @@ from tests.support.fakes.running_istio import (
     self_signed,
     tree_of,
 )
-from tests.unit.operate.joining import JOIN, apart, succeed
+from tests.unit.operate.joining import JOIN, apart, refusal, succeed
 
 ALL = JOIN.replace("west", "west,north")
 MACHINE = tree_of("networking.istio.io/v1", "WorkloadEntry", "vm", "shop") | {"spec": {"network": "far"}}
@@ -119,7 +119,26 @@ def test_leave_says_that_it_needs_its_journal(meshes):
     east, _ = apart(meshes)
     succeed(meshes, JOIN)
     east.api.delete("Secret", SYSTEM, "peerd-join")
-    assert "NOTHING IS UNDONE" in succeed(meshes, "leave --context east")
+    assert "NOTHING IS UNDONE" in refusal(meshes, "leave --context east")
+
+
+@pytest.mark.parametrize("from_git", [("east",), ("west",), ("east", "west")])
+def test_leave_fails_while_a_link_stays(meshes, from_git):
+    clusters = dict(zip(("east", "west"), apart(meshes), strict=True))
+    succeed(meshes, JOIN)
+    for name in from_git:
+        clusters[name].api.delete("Secret", SYSTEM, "peerd-join")
+    for _ in range(2):
+        result = meshes.run("leave --context west --peers east")
+        assert (result.exit_code, "Done" in result.output, "nothing to do" in result.output) == (
+            1,
+            False,
+            False,
+        )
+        for name, peer in (("east", "west"), ("west", "east")):
+            is_named = f"{name}: the link to {peer} STAYS" in result.output
+            assert is_named == (name in from_git)
+        assert bool(clusters["east"].get("Gateway", "west")) == ("east" in from_git)
 
 
 def test_the_local_hop_stays_on(meshes, tmp_path):
