@@ -5,13 +5,17 @@ import click
 from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.parameters import Duration, Percent
 from peerd.cli.terminal import fail, say
+from peerd.operate.cluster_loss import read_loss
 from peerd.operate.clusters import has_context
-from peerd.operate.drain import gateways_of, plan_weight, report_connections, unmovable
+from peerd.operate.control_plane import PageError
+from peerd.operate.drain import gateways_of, plan_weight, report_connections
+from peerd.operate.errors import NotDoneError
 from peerd.operate.links import read_sides
 from peerd.operate.plan.executor import carry_out_and_tell
 
 _EXAMPLES = """\b
 Examples:
+  peerd multicluster drain west --dry-run      # what if west died now?
   peerd multicluster drain west                # no new connections from any cluster
   peerd multicluster drain west --grace 30s    # and open ones end after 30 s
   peerd multicluster drain west --from east    # no new connections from east
@@ -33,6 +37,7 @@ Examples:
     help="End the open connections through CLUSTER's gateway after this time, and wait for that.",
 )
 @click.option("--from", "source", metavar="PEER", help="Drain only connections from the cluster PEER.")
+@click.option("--dry-run", is_flag=True, help="Only list the names that would suffer if CLUSTER died now.")
 @with_session
 @contexts_option
 async def drain(
@@ -42,6 +47,7 @@ async def drain(
     weight: int,
     grace: float | None,
     source: str | None,
+    dry_run: bool,
     contexts: tuple[str, ...],
 ) -> None:
     """Send new connections to other clusters, before maintenance of CLUSTER.
@@ -55,9 +61,21 @@ async def drain(
 
     where = source or cluster
     clusters = await session.open(contexts or ((where,) if has_context(session.kubeconfig, where) else ()))
-    side, gateways = await gateways_of(await read_sides(clusters, session.attempt), cluster, source)
-    for line in await unmovable(side, cluster if source else side.name) if weight else ():
-        say(line, error=True)
+    sides = await read_sides(clusters, session.attempt)
+    side, gateways = await gateways_of(sides, cluster, source)
+    drained = cluster if source else side.name
+    for viewer in ([side] if source else sides) if weight or dry_run else ():
+        try:
+            lines = await read_loss(viewer, drained)
+        except (PageError, NotDoneError) as error:
+            if dry_run:
+                raise
+            lines = [f'The names that only "{drained}" serves cannot be listed: {error}']
+        for line in lines:
+            say(line, error=not dry_run)
+    if dry_run:
+        say("Nothing was changed.")
+        return
     for gateway in gateways:
         with session.attempt():
             await carry_out_and_tell([plan_weight(side, gateway, weight, seconds)], say)

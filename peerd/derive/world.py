@@ -84,6 +84,7 @@ from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import affected_by_links, by_link, unusual_routes
 from peerd.derive.routing.weights import Weights
 from peerd.derive.subsets.assignments import SubsetAssignments
+from peerd.derive.subsets.clusters import clusters_of_subsets
 from peerd.derive.subsets.gateway_routes import SubsetGatewayRoutes
 from peerd.derive.subsets.status import SubsetStatuses
 from peerd.derive.workloads.endpoints import Endpoints
@@ -334,7 +335,8 @@ class World:
         self._report(past.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, routes))
         self._report(BackendSteering(engine, given, tables.steering.table).diagnostics)
         self._report(RefusedRequests(engine, self.global_services, tables.ingresses, assignments).diagnostics)
-        return ServedNames(given, tables, differences, routes, assignments.values)
+        routed = clusters_of_subsets(engine, given, assignments, subsets.table)
+        return ServedNames(given, tables, differences, routes, assignments.values, subsets=routed.values)
 
     def _serve_subsets(
         self, given: GivenWorkloads, subsets: SubsetAssignments
@@ -371,7 +373,7 @@ class World:
             self._commit_as("takeovers", self.global_services.takeovers)
         self._commit_routes(unusual)
         self._report(tables.outbound.diagnostics(self.engine, routes))
-        return ServedNames(given, tables, differences, routes, {})
+        return ServedNames(given, tables, differences, routes, {}, subsets={})
 
     def _commit_routes(self, routes: Collection[tuple[str, str], ClusterRoute]) -> None:
         self._commit_as("routes", routes)

@@ -243,6 +243,7 @@ class ServedName(Record, frozen=True):
     differences: tuple[Difference, ...] = ()  # in the policies and waypoints of the clusters
     not_compared: tuple[NotCompared, ...] = ()
     trouble: Trouble | None = None
+    subsets: dict[str, tuple[str, ...]] = {}  # the routed ones, each with the clusters that could serve it
 
 
 class DataPlaneAddress(Record, frozen=True):

@@ -9,10 +9,10 @@ from peerd.model.gateway_config import BRIDGED_CLUSTERS, SIDECAR_CLUSTERS, STATS
 from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, GATEWAY_NAME
 from peerd.model.kube.gateway import entrance_classes
 from peerd.operate.apply import owner_of_annotation
-from peerd.operate.control_plane import PageError, read_from_pod, running_replicas
+from peerd.operate.control_plane import PageError, read_from_pod
 from peerd.operate.errors import NotDoneError, refusals_of
 from peerd.operate.links import Side
-from peerd.operate.pages import NameRow, read_names
+from peerd.operate.pages import NameRow
 from peerd.operate.plan.steps import Step, patch
 from peerd.operate.trees import Tree, annotation, key_of
 
@@ -61,17 +61,6 @@ def served_only_by(names: Iterable[NameRow], clusters: Collection[str]) -> list[
         if any(row.cluster in clusters for row in name.clusters)
         and all(row.cluster in clusters or row.healthy == 0 for row in name.clusters)
     )
-
-
-async def unmovable(side: Side, cluster: str) -> list[str]:
-    """Return lines about the names whose calls a drain of *cluster* cannot move. No error stops the drain."""
-    try:
-        with refusals_of(f'cluster "{side.name}"'):
-            names = await read_names(side.cluster, (await running_replicas(side.cluster))[0])
-    except (PageError, NotDoneError) as error:
-        return [f'The names that only "{cluster}" serves cannot be listed: {error}']
-    hosts = [f"  {host}" for host in served_only_by(names, [cluster])]
-    return hosts and [f'As far as "{side.name}" knows, only "{cluster}" serves these names:', *hosts]
 
 
 def plan_weight(side: Side, tree: Tree, weight: int, grace: int = 0) -> Step:

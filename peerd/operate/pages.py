@@ -125,6 +125,7 @@ class NameRow(Part, frozen=True):
     clusters: tuple[ClusterRow, ...]
     effect: str = ""  # empty if its peerd is too old to say
     trouble: TroubleRow | None = None
+    subsets: dict[str, tuple[str, ...]] | None = None
 
 
 class Names(Part, frozen=True):

@@ -175,7 +175,9 @@ async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
     hosts = {f"{name}.shop.mesh.internal" for name in ("reviews", "ratings", "idle")}
     await client.until(lambda: {f"shop/{host}" for host in hosts} <= client.services.keys(), 30, "all names")
 
+    foreseen = await run("drain", "west", "--from=east", "--dry-run")
     drained = await run("drain", "west", "--from=east", "--weight=75")
+    assert foreseen == [*drained[1:], "Nothing was changed."]
     assert drained == [
         'Gateway istio-system/istio-remote-peer-west of cluster "east": draining weight 0 -> 75',
         'As far as "east" knows, only "west" serves these names:',

@@ -38,7 +38,10 @@ class ServedNames:
         differences: Differences,
         routes: RoutesByName,
         assignments: Mapping[str, LoadAssignment],
+        *,
+        subsets: Mapping[str, dict[str, tuple[str, ...]]],
     ) -> None:
+        self._subsets = subsets
         self._mesh = given.mesh.facts.values
         self._gateways = given.info.gateways.values
         self.differences = differences
@@ -158,6 +161,7 @@ class ServedNames:
             conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
             effect=effect,
             trouble=trouble,
+            subsets=self._subsets.get(key, {}),
             steered_by="" if plan is None else plan.author,
             exported_to=None if export is None or export.audience is None else export.audience.names,
             differences=compared.differences,

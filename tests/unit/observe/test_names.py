@@ -46,6 +46,7 @@ def test_a_small_mesh_is_one_page():
         "differences": [],
         "not_compared": [],
         "trouble": None,
+        "subsets": {},
     }
 
 
