@@ -36,7 +36,7 @@ jobs:
         with:
           version: v0.33.0 # older ones can drop packets that peerd's NetworkPolicy allows
           install_only: true
-      - run: sudo apt-get update && sudo apt-get install --yes python3-venv
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends python3-venv prometheus
       # The defaults are too low for several clusters on one machine.
       - run: sudo sysctl fs.inotify.max_user_instances=1024 fs.inotify.max_user_watches=1048576
       - run: .ci/real ${{ matrix.istio }} ${{ matrix.setup }}
@@ -65,6 +65,6 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
-      - run: sudo apt-get update && sudo apt-get install --yes python3-venv
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends python3-venv prometheus
       # The tests make network namespaces, which needs root.
       - run: sudo env "PATH=$PATH" .ci/istiod ${{ matrix.istio }}

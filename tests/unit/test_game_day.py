@@ -6,9 +6,13 @@ import random
 import pytest
 
 from tests.real.calls import Call
+from tests.real.clusters import Cluster
 from tests.real.faults import Fault
+from tests.real.joined.game_day.alerts import unnoticed
 from tests.real.joined.game_day.events import KINDS, Event, draw_rounds
 from tests.real.joined.game_day.judge import Excuses, documented_costs, levels_off
+from tests.real.joined.game_day.prometheus import Alert
+from tests.real.joined.streams import Stream
 
 CUT = "west", "a peer's packets vanish", 100, 200
 WAYPOINT = "west", "the only waypoint is killed", 100, 130
@@ -61,3 +65,23 @@ def test_a_seed_draws_the_same_day_with_all_kinds_and_some_pairs(seed):
     assert {event.kind for starts in day for event in starts} == set(KINDS)
     assert set(map(len, day)) == {1, 2}
     assert "east: peerd rolls" not in repr(day)
+
+
+@pytest.mark.parametrize(
+    ("failing_for", "labels", "fired", "is_missed"),
+    [
+        (200, {}, 175, False),
+        (200, {}, None, True),
+        (200, {}, 250, True),
+        (200, {"cluster": "north"}, 175, True),
+        (200, {"host": "cart"}, 175, True),
+        (200, {"alertname": "PeerdServiceHasNoPods"}, 175, True),
+        (50, {}, None, False),
+    ],
+)
+def test_a_long_outage_needs_its_own_alert_in_time(failing_for, labels, fired, is_missed):
+    calls = [Call(at, "", "reset" if 100 <= at < 100 + failing_for else "", 0) for at in range(400)]
+    alert = Alert(
+        {"alertname": "PeerdServiceDown", "cluster": "east", "host": "db"} | labels, 115, 300, fired
+    )
+    assert bool(unnoticed(Stream(Cluster("east"), ["db"], set()), calls, [alert])) == is_missed

@@ -5,6 +5,7 @@ from collections import defaultdict
 from contextlib import ExitStack
 
 from tests.real.clusters import at_once, until
+from tests.real.joined.game_day.alerts import raised, unnoticed
 from tests.real.joined.game_day.judge import Excuses, levels_off
 from tests.real.joined.game_day.stage import ROLLED, choosers, passes_waypoint
 from tests.real.joined.streams import listed
@@ -35,6 +36,7 @@ class Day:
         self._sizes = defaultdict(list)
         self._began = self._judged = time.monotonic()
         self._round = 0
+        self._rollouts = []  # the start and the end of each round that has nothing else
         self.findings = []
 
     def play(self, starts):
@@ -60,6 +62,8 @@ class Day:
         at_once(self._await_usual_status, self._team.callers)
         self._judge_calls(min(fault.began for fault in faults))
         self._note_memory()
+        if all(event.kind.title.endswith(" rolls") for event in starts):
+            self._rollouts.append((min(fault.began for fault in faults), time.monotonic()))
 
     def end(self):
         calls = self._streams.calls(self._began, self._judged).values()
@@ -71,6 +75,16 @@ class Day:
             for pod, sizes in self._sizes.items():
                 if not levels_off(sizes):
                     self._report(f"the memory of {pod} still grows: {sizes}")
+
+    def judge_alerts(self, alerts):
+        fired = [alert for alert in alerts if alert.fired]
+        print(f"alerts that fired: {[alert.labels for alert in fired]}")
+        for title, calls in self._streams.calls(self._began, self._judged).items():
+            for start, end in unnoticed(self._streams.plans[title], calls, fired):
+                self._report(f"{title}: no alert fired for {calls.between(start, end)}")
+        for start, end in self._rollouts:
+            for alert in raised(fired, start, end):
+                self._report(f"a rollout fired {alert.labels}")
 
     def _judge_load(self):
         requests = self._load.calls(self._began).between(self._began, self._judged)
