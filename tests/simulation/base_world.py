@@ -54,13 +54,13 @@ class BaseWorld(Users):
         self.note("world", f"quiet: all views equal after {now - began:.0f} s")
 
     def background(self, coroutine):
-        """Run *coroutine* in the background. If it raises a Violation, the whole run fails."""
+        """Run *coroutine* in the background. If it raises an exception, the whole run fails."""
 
         async def guarded():
             try:
                 await coroutine
-            except Violation as violation:
-                self.fail(violation)
+            except Exception as error:  # noqa: BLE001 (a check that has crashed must not pass)
+                self.fail(error)
 
         self._tasks.append(asyncio.ensure_future(guarded()))
 
@@ -91,9 +91,9 @@ class BaseWorld(Users):
         except Exception as error:  # noqa: BLE001 (any exception here is a bug in peerd)
             self.fail(Violation(NO_ERRORS, f"a part of {replica.name} failed: {error!r}"))
 
-    def _client_ended(self, task):
+    def task_ended(self, task):
         if not task.cancelled() and task.exception() is not None:
-            self.fail(Violation(NO_ERRORS, f"a client failed: {task.exception()!r}"))
+            self.fail(Violation(NO_ERRORS, f"a client or an event failed: {task.exception()!r}"))
 
     def _loop_failed(self, _loop, context):
         self.fail(Violation(NO_ERRORS, f"{context.get('message')}: {context.get('exception')!r}"))

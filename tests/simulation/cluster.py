@@ -20,6 +20,7 @@ class SimCluster:
     """
 
     new_replica = Replica
+    global_names = "on"
 
     def __init__(self, name, address, *, network, fabric, root, ca, seed, replicas=1, prepare=None):
         self.name = name

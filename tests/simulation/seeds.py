@@ -15,6 +15,7 @@ from tests.simulation.faults import FAULTS, USERS, Chaos, NotNow, draw
 from tests.simulation.history import History
 from tests.simulation.logs import watched_logs
 from tests.simulation.loop import EPOCH, run
+from tests.simulation.rollouts.world import RolloutWorld
 from tests.simulation.truth import GLOBAL, LOCAL, TAKEOVER
 from tests.simulation.user_actions import NAMES, SHARED_NETWORK, steer
 from tests.simulation.world import World
@@ -22,10 +23,11 @@ from tests.simulation.world import World
 # These imports fill FAULTS. The order of the imports affects the result of each seed.
 from tests.simulation import network_faults, process_faults, deceit_faults  # noqa: F401  # isort: skip
 from tests.simulation.addon import events as addon_events  # isort: skip
+from tests.simulation.rollouts import events as rollout_events  # isort: skip
 
 CLUSTERS = ("east", "west", "north", "south", "delta", "echo", "golf", "hotel", "india", "juliett")
-ALL_FAULTS = FAULTS | addon_events.FAULTS
-EVENTS = ALL_FAULTS | USERS | addon_events.USERS
+ALL_FAULTS = FAULTS | addon_events.FAULTS | rollout_events.FAULTS
+EVENTS = ALL_FAULTS | USERS | addon_events.USERS | rollout_events.USERS
 
 _PHASES = 2
 _PHASE_SECONDS = 150.0
@@ -35,6 +37,8 @@ _LARGE = 0.015  # the share of seeds with 6 to 10 clusters
 _ADDON = 2  # one in so many seeds has clusters in mode addon
 _ASKED = 7  # and one in so many of those has `global-names: asked`
 _ADDON_PHASE_SECONDS = 55.0  # these clusters need more processor time
+_ROLLOUTS = 6  # one in so many seeds has mode addon with weights, waypoints, subsets and rollouts
+_ROLLOUT_PHASE_SECONDS = 40.0
 _STEERING = 4  # one in so many seeds has annotations that steer calls
 
 
@@ -61,6 +65,7 @@ class Plan:
     addons: dict[str, int] = field(default_factory=dict)  # the number of istiods of each such cluster
     global_names: str = "on"  # of these clusters
     lone_fault: str = ""  # it comes first and alone (addon/rest.py)
+    has_rollouts: bool = False
 
 
 @dataclass
@@ -84,6 +89,8 @@ def make_ca(root):
 def plan_of(seed):
     if seed % _ADDON:
         return standalone_plan(seed)
+    if seed % _ROLLOUTS == 0:
+        return rollout_plan(seed)
     lone_fault = list(rest.BOUNDS)[seed // _ADDON % len(rest.BOUNDS)]
     return replace(
         addon_plan(seed), lone_fault=lone_fault, global_names="asked" if seed % _ASKED == 1 else "on"
@@ -98,6 +105,27 @@ def addon_plan(seed):
     networks = dict.fromkeys(random.sample(names, 2) if random.random() < 0.3 else (), SHARED_NETWORK)
     steps = _steps(random, _ADDON_PHASE_SECONDS, addon_events.FAULTS, addon_events.USERS)
     return Plan(seed, clusters, (), (), networks, steps, addons)
+
+
+def rollout_plan(seed):
+    """East calls. West runs in mode addon too, and north is standalone. Each phase begins with a rollout."""
+    random = Random(f"{seed}/plan")
+    names = CLUSTERS[: random.choice((2, 2, 3))]
+    flat = ("east", random.choice(names[1:])) if random.random() < 0.3 else ()
+    drawn = _steps(random, _ROLLOUT_PHASE_SECONDS, rollout_events.FAULTS, rollout_events.USERS)
+    rollouts = (SeedStep(len(drawn) + phase, phase, 1.0, "roll out") for phase in range(_PHASES))
+    return Plan(
+        seed,
+        clusters=dict.fromkeys(names, 1) | {"east": 2},
+        on_demand=(),
+        gateways=(),
+        networks=dict.fromkeys(flat, SHARED_NETWORK),
+        steps=(*rollouts, *drawn),
+        addons={"east": 1, "west": 0},
+        global_names=random.choice(("asked", "asked", "on")),
+        lone_fault=random.choice(("restart", "crash", "api outage")) if random.random() < 0.2 else "",
+        has_rollouts=True,
+    )
 
 
 def standalone_plan(seed):
@@ -139,7 +167,8 @@ def run_plan(plan, root, ca, without=()):
     async def main():
         common = str(plan.seed), home, ca, plan.clusters
         if plan.addons:
-            world = AddonWorld(*common, plan.addons, networks=plan.networks, global_names=plan.global_names)
+            kind = RolloutWorld if plan.has_rollouts else AddonWorld
+            world = kind(*common, plan.addons, networks=plan.networks, global_names=plan.global_names)
         else:
             world = World(*common, plan.on_demand, gateways=plan.gateways, networks=plan.networks)
         worlds.append(world)
@@ -177,7 +206,8 @@ def _populate(world, random):
 async def _play(world, plan, without):
     chaos = Chaos(world)
     await world.start()
-    (addon_events.populate if plan.addons else _populate)(world, Random(f"{plan.seed}/setup"))
+    events = rollout_events if plan.has_rollouts else addon_events
+    (events.populate if plan.addons else _populate)(world, Random(f"{plan.seed}/setup"))
     steers = plan.seed % _STEERING == 1 and not plan.addons
     if steers:
         steer(world, Random(f"{plan.seed}/steering"))

@@ -22,6 +22,7 @@ class Users:
         self.inherited_at = -1.0  # when the last link to such an old address was corrected
         self.moved_at = {}  # by cluster: when its gateway last got another address
         self._dead = {}  # by viewer and peer: addresses at which nobody answers
+        self.pins = {}  # by peer: the key of the CA to which its links are pinned
         self.policies = {name: set() for name in truth.clusters}
 
     # -- Services ----------------------------------------------------------------------------------------
@@ -36,15 +37,18 @@ class Users:
         service = self.truth.services[cluster][name]
         service.generation = self.truth.generations[name] = self.truth.generations.get(name, 0) + 1
         self.note(cluster, f"write Service {name}: {service.scope}, generation {service.generation}")
-        ports = self._ports(service)
-        labels, steering = _LABELS.get(service.scope, {}), self.truth.steering.get((cluster, name))
+        self._write_service(cluster, service, _LABELS.get(service.scope, {}))
+        self.truth.touch(cluster, [name], self.loop.time())
+
+    def _write_service(self, cluster, service, labels):
+        name, ports = service.name, self._ports(service)
+        steering = self.truth.steering.get((cluster, name))
         annotations = steering and {
             "peering.peerd.io/weights": ",".join(f"{each}={n}" for each, n in steering.weights.items()),
             "peering.peerd.io/failover": ",".join(steering.failover),
             "peering.peerd.io/min-ready": str(steering.min_ready),
         }
         self.clusters[cluster].apply(objects.service(name, labels, ports=ports, annotations=annotations))
-        self.truth.touch(cluster, [name], self.loop.time())
 
     def _ports(self, service):
         return 80, 8000 + service.generation
@@ -77,11 +81,14 @@ class Users:
         pod, now = f"{name}-{self._pods}", self.loop.time()
         self.truth.services[cluster][name].pods.append(pod)
         ip = f"10.{list(self.clusters).index(cluster) + 1}.{self._pods // 250}.{self._pods % 250 + 1}"
-        self.clusters[cluster].apply(objects.pod(pod, name, ip, node="node-1", account=f"{name}-{cluster}"))
+        self._start_pod(cluster, name, pod, ip)
         self.truth.pods[cluster, ip] = pod
         self.fabric.pods[ip] = cluster, f"spiffe://cluster.local/ns/shop/sa/{name}-{cluster}"
         self.truth.pod_created(cluster, pod, now)
         self.validators.pod_created(cluster, pod, now)
+
+    def _start_pod(self, cluster, name, pod, ip):
+        self.clusters[cluster].apply(objects.pod(pod, name, ip, node="node-1", account=f"{name}-{cluster}"))
 
     def _delete_pod(self, cluster, name, pod):
         now = self.loop.time()
@@ -187,6 +194,7 @@ class Users:
             labels={"topology.istio.io/cluster": cluster} if cluster else {},
             annotations={
                 **({"peering.peerd.io/expire-after": expiry} if expiry else {}),
+                **({"peering.peerd.io/issuer-sha256": self.pins[peer]} if peer in self.pins else {}),
                 "solo.io/draining-weight": str(self.truth.draining.get((viewer, peer), "")),
             },
         )

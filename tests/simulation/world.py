@@ -96,7 +96,7 @@ class World(BaseWorld):
         await self._close((*self.ztunnels, *self.gateways))
 
     def _start_client(self, client):
-        self.loop.spawn(client.process, client.run()).add_done_callback(self._client_ended)
+        self.loop.spawn(client.process, client.run()).add_done_callback(self.task_ended)
 
     async def restart_client(self, client):
         await self.loop.kill(client.process)

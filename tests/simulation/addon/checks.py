@@ -155,6 +155,7 @@ class IstiodChecks(Checks):
             {
                 self._route(istiod, remote.peer, service, pod)
                 for remote in istiod.served().values()
+                if remote.peer in self.truth.clusters
                 for service, pod in remote.endpoints()
             }
         )
@@ -179,14 +180,17 @@ class IstiodChecks(Checks):
         is_detour = service.startswith(DETOUR_PREFIX)
         name = service.removeprefix(DETOUR_PREFIX).rpartition("-")[0] if is_detour else service
         route = Route(istiod.cluster.name, peer, name, is_detour)
-        account, address = pod["spec"]["serviceAccountName"], pod["status"]["podIP"]
+        account, address = pod["spec"]["serviceAccountName"], pod["status"].get("podIP", "")
         is_real = address.startswith("10.")
         is_theirs = not is_real or self.truth.pods.get((peer, address), "").startswith(f"{name}-")
-        holds = self._may_exist(route) and account == f"{name}-{peer}" and is_theirs
+        holds = self._may_exist(route) and account in self._accounts(route) and is_theirs
         self.check(
             RIGHT_SERVICE, holds, f"{istiod.name} gives {service} the Pod {account} at {address} of {peer}"
         )
         return route
+
+    def _accounts(self, route):
+        return {f"{route.name}-{route.peer}"}
 
     def _may_exist(self, route):
         here, peer, name, is_detour = route

@@ -29,9 +29,12 @@ class ApiPath(WriteChaos):
     def __init__(self, random):
         super().__init__(random, lambda *_write: None)
         self.calm, self.is_cut = True, False
+        self.write_seconds = None  # the shortest and the longest time that a write takes, if any
 
     async def before(self, method, path):
         await self._pass()
+        if self.write_seconds and method not in {"GET", "WATCH"}:
+            await asyncio.sleep(self._random.uniform(*self.write_seconds))
         return await super().before(method, path)
 
     async def mangle(self, path, lines):
@@ -78,7 +81,6 @@ class AddonReplica(Replica):
 
 class AddonCluster(SimCluster):
     new_replica = AddonReplica
-    global_names = "on"
 
     def __init__(self, name, address, **options):
         super().__init__(name, address, **options)

@@ -41,7 +41,7 @@ def populate(world, random):
                 world.link(cluster.name, peer, 90 if random.random() < 0.15 else LONG_EXPIRY)
 
 
-def _a_while(random):
+def a_while(random):
     return random.choice((3.0, 20.0, 50.0)) * random.uniform(0.5, 1.5)
 
 
@@ -52,7 +52,7 @@ def _link(chaos, random):
 
 @fault
 async def api_outage(chaos, random):
-    cluster, seconds = random.choice(chaos.world.addons), _a_while(random)
+    cluster, seconds = random.choice(chaos.world.addons), a_while(random)
     if cluster.api.is_down:
         raise NotNow
     chaos.note(cluster.name, f"its API server is away for {seconds:.0f} s")
@@ -71,7 +71,7 @@ async def api_outage_and_dead_gateway(chaos, random):
 @fault
 async def api_errors(chaos, random):
     """Requests fail, answers get lost, and watches are garbled."""
-    cluster, seconds = random.choice(chaos.world.addons), _a_while(random)
+    cluster, seconds = random.choice(chaos.world.addons), a_while(random)
     chaos.note(cluster.name, f"its API server makes errors for {seconds:.0f} s")
     for replica in cluster.replicas:
         replica.api_path.calm = False
@@ -80,7 +80,7 @@ async def api_errors(chaos, random):
 
 @fault
 async def replica_without_api(chaos, random):
-    replica, seconds = random.choice(random.choice(chaos.world.addons).replicas), _a_while(random)
+    replica, seconds = random.choice(random.choice(chaos.world.addons).replicas), a_while(random)
     chaos.note(replica.name, f"does not reach the API server for {seconds:.0f} s")
     replica.api_path.is_cut = True
     chaos.later(seconds, partial(setattr, replica.api_path, "is_cut", False))
@@ -100,7 +100,7 @@ async def replica_without_probes(chaos, random):
     name, blind = random.choice(random.choice(chaos.world.addons).replicas).name, chaos.world.fabric.blind
     if blind:
         raise NotNow
-    seconds = 25.0 + _a_while(random)
+    seconds = 25.0 + a_while(random)
     blind.add(name)
     chaos.note(name, f"its probes vanish for {seconds:.0f} s")
     chaos.later(seconds, blind.clear)
@@ -126,7 +126,7 @@ async def slow_peerd(chaos, random):
 
     for replica in random.sample(random.choice(chaos.world.addons).replicas, random.choice((1, 2))):
         chaos.note(replica.name, f"runs for {runs} s and pauses for {pauses} s, for {seconds:.0f} s")
-        _for_a_while(chaos, seconds, starve(replica))
+        for_a_while(chaos, seconds, starve(replica))
 
 
 @fault
@@ -139,11 +139,13 @@ async def gateways_with_a_limit(chaos, random):
     fabric.blocked[peer.name] = "vanish"
     chaos.note("network", f"gateways carry {reserve} times their load; that of {peer.name} is away for 4 s")
     chaos.later(4.0, partial(fabric.blocked.__delitem__, peer.name))
-    _for_a_while(chaos, 120.0, limit_gateways(chaos.world, cluster, reserve))
+    for_a_while(chaos, 120.0, limit_gateways(chaos.world, cluster, reserve))
 
 
-def _for_a_while(chaos, seconds, work):
-    chaos.later(seconds, partial(cancel_all, asyncio.ensure_future(work)))
+def for_a_while(chaos, seconds, work):
+    task = asyncio.ensure_future(work)
+    task.add_done_callback(chaos.world.task_ended)
+    chaos.later(seconds, partial(cancel_all, task))
 
 
 @fault
@@ -152,7 +154,7 @@ async def new_pods_without_peer(chaos, random):
     cluster, peer = _link(chaos, random)
     if not all(replica.running for replica in (*cluster.replicas, *peer.replicas)):
         raise NotNow
-    seconds, replaced = 10.0 + _a_while(random), random.sample(cluster.replicas, random.choice((1, 2, 2)))
+    seconds, replaced = 10.0 + a_while(random), random.sample(cluster.replicas, random.choice((1, 2, 2)))
     chaos.note(peer.name, f"its control plane is away for {seconds:.0f} s")
     for replica in peer.replicas:
         await replica.crash()

@@ -8,7 +8,6 @@ from urllib.parse import urlsplit
 from msgspec.json import decode
 
 from peerd.kube.base import ApiUnreachableError
-from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
 from peerd.model.mirror import NO_PORT
 from tests.simulation.addon.http import HttpClient
 from tests.simulation.addon.reflector import Backoff, Reflector
@@ -55,8 +54,6 @@ class Remote:
 
     def endpoints(self):
         """Yield the Service's name and the Pod of each endpoint that has both, and that can get calls."""
-        if self.peer == IDENTITY_MIRROR:
-            return
         for (namespace, _), part in self.kinds["endpointslices"].objects.items():
             name = part["metadata"]["labels"]["kubernetes.io/service-name"]
             for endpoint in part["endpoints"] if (namespace, name) in self.kinds["services"].objects else ():

@@ -4,7 +4,6 @@ from collections import Counter
 
 import msgspec
 
-from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
 from peerd.model.address import ip_text
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from tests.simulation.truth import LOCAL, TAKEOVER
@@ -38,7 +37,7 @@ def is_in_global_name(world, here, exporter, name):
     if theirs is None or theirs.scope == LOCAL:
         return False
     deciding = {exporter: theirs, here: theirs if ours is None or ours.scope == LOCAL else ours}
-    strict = (at.name for at in world.addons if at.global_names == "asked" and at.name in deciding)
+    strict = (at for at in deciding if world.clusters[at].global_names == "asked")
     return all(deciding[at].scope != TAKEOVER for at in strict)
 
 
@@ -54,7 +53,7 @@ def stale_mirrors(world, istiod):
     ]
     if sorted(remote.peer for remote in peers) != linked:
         yield f"{istiod.name} serves {sorted(istiod.served())} of {sorted(istiod.remotes)}, not {linked}"
-    peers += [remote for remote in istiod.served().values() if remote.peer == IDENTITY_MIRROR]
+    peers += [remote for remote in istiod.served().values() if remote.peer not in world.clusters]
     for replica in istiod.cluster.replicas:
         mirrors = replica.peerd.mirrors
         if (settled := [view.cluster for view in mirrors.view().mirrors if view.settled]) != linked:
@@ -68,22 +67,34 @@ def stale_mirrors(world, istiod):
                     yield f"{istiod.name} lags behind {replica.name} in the {plural} of {remote.peer}"
 
 
-def wrong_calls(world, istiod):
-    """Yield each name whose calls, from a ztunnel or an Envoy, go elsewhere than they should."""
-    cluster = istiod.cluster
-    local = [
+def local_objects(cluster, kinds=_READ):
+    return [
         msgspec.convert(tree, KINDS_BY_NAME[kind].type)
-        for kind in _READ
+        for kind in kinds
         for tree in cluster.api.objects(kind).values()
     ]
+
+
+def sent_to_proxies(cluster, local, remotes):
+    """Return the records that the model of istiod gives to ztunnels, and its `Envoys`."""
+    return model(allocated(local), FLAGS, cluster=cluster.name, remotes=remotes), Envoys(local, remotes)
+
+
+def sent_by(world, istiod):
+    cluster = istiod.cluster
     remotes = [
         RemoteCluster(key, [tree for kind in remote.kinds.values() for tree in kind.objects.values()])
         for key, remote in istiod.served().items()
         if remote.peer in world.truth.links[cluster.name]
-        or (remote.peer == IDENTITY_MIRROR and remote.kinds["namespaces"].objects)
+        or (remote.peer not in world.clusters and remote.kinds["namespaces"].objects)
     ]
-    ztunnel = Ztunnel(model(allocated(local), FLAGS, cluster=cluster.name, remotes=remotes).values())
-    envoys = Envoys(local, remotes)
+    return sent_to_proxies(cluster, local_objects(cluster), remotes)
+
+
+def wrong_calls(world, istiod):
+    """Yield each name whose calls, from a ztunnel or an Envoy, go elsewhere than they should."""
+    cluster, (records, envoys) = istiod.cluster, sent_by(world, istiod)
+    ztunnel = Ztunnel(records.values())
     for host, name, weights in _expected(world, cluster):
         envoy = Counter({cluster.name: weights[cluster.name]})
         for address, weight in envoys.remote(host, 80, sidecar=False).items():

@@ -38,14 +38,19 @@ _PROVOKED = {
 
 
 class AddonWorld(BaseWorld):
-    """*names* has the number of replicas of each cluster, and *addons* the number of istiods."""
+    """*names* has the number of replicas of each cluster, and *addons* the number of istiods.
+
+    A cluster with 0 istiods runs in mode addon too, but only exports. `addons` leaves it out.
+    """
+
+    new_checks = IstiodChecks
 
     def __init__(self, seed, root, ca, names, addons, *, networks, global_names="on"):
         super().__init__(seed, names)
-        self.validators = IstiodChecks(self)
+        self.validators = self.new_checks(self)
         common = {"fabric": self.fabric, "root": root, "ca": ca, "seed": seed, "prepare": self._prepare}
         for name, count in names.items():
-            cluster = self.clusters[name] = (AddonCluster if name in addons else SimCluster)(
+            cluster = self.clusters[name] = self._cluster_type(addons.get(name))(
                 name,
                 self.new_address(name),
                 network=networks.get(name, f"{name}-net"),
@@ -58,7 +63,7 @@ class AddonWorld(BaseWorld):
                 objects.namespace("shop", IN_MESH),
                 objects.node("node-1", name, f"{name}-a"),
             )
-        self.addons = [self.clusters[name] for name in addons]
+        self.addons = [self.clusters[name] for name, istiods in addons.items() if istiods]
         providers = [
             {"name": name, "zipkin": {"service": host, "port": 80}} for name, host in CALLED_BY_ENVOYS.items()
         ]
@@ -68,9 +73,9 @@ class AddonWorld(BaseWorld):
             SYSTEM,
             data={"mesh": json.dumps(AMBIENT_PROFILE | {"extensionProviders": providers})},
         )
-        for cluster in self.addons:
-            cluster.global_names = global_names
-            cluster.apply(objects.put("ConfigMap", mesh))
+        for name in addons:
+            self.clusters[name].global_names = global_names
+            self.clusters[name].apply(objects.put("ConfigMap", mesh))
         self.istiods = {}
         self._random = Random(f"{seed}/istiods")
         self._ca = load_ca(ca)
@@ -78,6 +83,9 @@ class AddonWorld(BaseWorld):
         for name, count in addons.items():
             for number in range(1, count + 1):
                 self.start_istiod(f"istiod-{name}-{number}", self.clusters[name])
+
+    def _cluster_type(self, istiods):
+        return SimCluster if istiods is None else AddonCluster
 
     async def start(self):
         # A mirror's second id has a hash of the token.
@@ -101,7 +109,7 @@ class AddonWorld(BaseWorld):
             for way in ((name, replica.name), (replica.name, name)):
                 self.fabric.link(*way).latency = (0.0001, 0.002)
         istiod = self.istiods[name] = SimIstiod(name, cluster, self.fabric, Random(self._random.random()))
-        self.loop.spawn(istiod.process, istiod.run()).add_done_callback(self._client_ended)
+        self.loop.spawn(istiod.process, istiod.run()).add_done_callback(self.task_ended)
 
     async def stop_istiod(self, name):
         istiod = self.istiods.pop(name)
@@ -112,7 +120,7 @@ class AddonWorld(BaseWorld):
     async def _sign(self, applicant, _ask, clock):
         """Only a ready istiod signs. A starting one waits for the mirrors, so these must not wait for it."""
         (replica,) = (replica for replica in self.replicas.values() if replica.clock is clock)
-        is_ready = any(
+        is_ready = replica.cluster not in self.addons or any(
             istiod.is_ready for istiod in self.istiods.values() if istiod.cluster is replica.cluster
         )
         if not is_ready or replica.cluster.api.is_down:
@@ -146,8 +154,11 @@ class AddonWorld(BaseWorld):
             self._unsettled_replicas()
             or list(self.validators.leftovers())
             or [text for istiod in istiods for text in stale_mirrors(self, istiod)]
-            or [text for istiod in istiods for text in wrong_calls(self, istiod)]
+            or [text for istiod in istiods for text in self._wrong_calls(istiod)]
         )
+
+    def _wrong_calls(self, istiod):
+        return wrong_calls(self, istiod)
 
     def _quiet(self, now):
         self.validators.quiet(now)

@@ -65,6 +65,8 @@ class FakeApiServer:
         self.requests: list[tuple[str, str, str]] = []
         """One tuple for each request: (method or `WATCH`, path, query as text)."""
         self.refuse_tokens = False
+        self.admit = lambda _verb, _kind: None
+        """May return a refusal to "create", "update" or "delete" an object, but not for its status."""
         self._definitions: dict[tuple[str, str, str], Definition] = {}
         self._changed = defaultdict(asyncio.Event)  # by resource
         self._epoch = 0  # counts restarts; a restart breaks all earlier streams
@@ -177,6 +179,11 @@ class FakeApiServer:
         )
         if (verb, place.resource) in self.forbidden:
             return place.refused(verb)
+        if method != "GET" and not place.subresource:
+            if method == "PATCH":
+                verb = "update" if self.storage.get(place.definition.name, place.key) else "create"
+            if refusal := self.admit(verb, place.definition.kind):
+                return refusal
         version = self.storage.version
         try:
             return self._serve(method, place, query, body, content_type)

@@ -1,0 +1,1 @@
+"""Seeds of mode addon with weights, waypoints, subsets and rollouts (../README.md)."""
