@@ -1,4 +1,4 @@
-"""How istiod reads the objects of a remote cluster whose slices name all Pods of its Services."""
+"""How istiod reads the objects of a remote cluster."""
 
 from itertools import product
 
@@ -78,14 +78,20 @@ class RemoteCluster:
             joined[workload.uid] = replace(workload, services=services)
         yield from joined.values()
 
-    def _pods_of_each_service(self):
+    def _memberships(self):
+        """Yield a Service, a Pod that it names or selects, and whether ztunnels get that Pod for it."""
+        unnamed = {id(pod): pod for pod in self.all("Pod")}
         for service, _, endpoint, pod in self.endpoints():
+            unnamed.pop(id(pod), None)
+            has_uid = endpoint["targetRef"].get("uid") == pod["metadata"]["uid"]
+            yield service, pod, has_uid or _selects(service, pod)
+        for service, pod in product(self.all("Service"), unnamed.values()):
+            if _selects(service, pod):
+                yield service, pod, True
+
+    def _pods_of_each_service(self):
+        for service, pod, is_member in self._memberships():
             meta, spec = pod["metadata"], pod["spec"]
-            is_selected = (
-                meta["namespace"] == service["metadata"]["namespace"]
-                and service["spec"]["selector"].items() <= meta["labels"].items()
-            )
-            is_member = is_selected or endpoint["targetRef"].get("uid") == meta["uid"]
             if "podIPs" not in pod["status"] or not (is_member or spec["nodeName"]):
                 continue
             named = {
@@ -159,6 +165,12 @@ class RemoteCluster:
             if sidecar or listener["protocol"] == "HBONE"
             for address in tree["spec"].get("addresses", ())
         ]
+
+
+def _selects(service, pod):
+    selector, meta = service["spec"].get("selector"), pod["metadata"]
+    is_beside = meta["namespace"] == service["metadata"]["namespace"]
+    return bool(selector) and is_beside and selector.items() <= meta["labels"].items()
 
 
 def host_of(service):
