@@ -26,9 +26,9 @@ _HBONE = {keys.TUNNEL: "http"}
 
 
 class SubsetEndpoints:
-    """Derives the `mirrored` objects of ordinary names, and the hidden `entries` of global names.
+    """Derives the `mirrored` objects of ordinary names, and the hidden `entries` for what mirrors cannot say.
 
-    same_network_pods.py mirrors the Pods on our own network. *entries* are the global names' ServiceEntries.
+    same_network_pods.py mirrors the Pods on our own network.
     """
 
     def __init__(
@@ -36,14 +36,23 @@ class SubsetEndpoints:
         engine: Engine,
         subsets: Collection[str, SubsetAssignment],
         spreads: Collection[tuple[str, str], Spread],
-        entries: Collection[str, GeneratedServiceEntry],
     ) -> None:
-        self._spreads = spreads
-        self._first = engine.index(
-            "entries of names with subsets", entries, lambda _k, to: [to.name_key], wanted=subsets
-        )
+        self._subsets, self._spreads = subsets, spreads
         self.mirrored = engine.derive_many("mirrored groups", subsets, self._mirrored)
-        self.entries = engine.derive_many("entries for subsets", subsets, self._entry)
+
+    def entries(
+        self, engine: Engine, *first_entries: Collection[str, GeneratedServiceEntry]
+    ) -> Collection[str, SecondServiceEntry]:
+        """Derive the hidden ServiceEntries. Each copies the hostname's entry in *first_entries*."""
+        every = engine.union("first entries of all names", *first_entries)
+        first = engine.index(
+            "entries of names with subsets", every, lambda _k, to: [to.name_key], wanted=self._subsets
+        )
+        return engine.derive_many(
+            "entries for subsets",
+            self._subsets,
+            lambda ctx, key, to: self._entry(ctx, key, to, next(iter(ctx.find(first, key)), None)),
+        )
 
     def _mirrored(self, ctx: Context, key: str, subsets: SubsetAssignment) -> dict[MirrorKey, Mirrored]:
         """Return placeholder Pods and an EndpointSlice for each group. Only Envoys get them."""
@@ -71,13 +80,16 @@ class SubsetEndpoints:
             )
         return objects
 
-    def _entry(self, ctx: Context, key: str, subsets: SubsetAssignment) -> dict[str, SecondServiceEntry]:
-        """Return a ServiceEntry that lists the members of a global name. istiod adds them only for Envoys."""
-        first = next(iter(ctx.find(self._first, key)), None)
-        if first is None or not first.ports or first.outside or subsets.whole.name.is_ordinary:
+    def _entry(
+        self, ctx: Context, key: str, subsets: SubsetAssignment, first: GeneratedServiceEntry | None
+    ) -> dict[str, SecondServiceEntry]:
+        """Return a ServiceEntry that lists the members of a hostname. istiod adds them only for Envoys."""
+        if first is None or not first.ports or first.outside:
             return {}
         endpoints = []
         for peer, member in _called(subsets):
+            if subsets.whole.name.is_ordinary and not _needs_weight(peer, member):
+                continue
             if not {port.number for port in first.ports} <= peer.envoy_ports - member.missing_ports:
                 continue  # an endpoint serves all ports of its ServiceEntry
             own = dict(member.labels) | _HBONE | {keys.TLS_MODE: "disabled"}
@@ -96,7 +108,7 @@ class SubsetEndpoints:
                 endpoint = WorkloadEntrySpec(
                     address=ip_text(peer.facts.imported.ip_family.choose(pod.addresses)),
                     ports={port.name: targets[port.number] for port in first.ports},
-                    labels=own,
+                    labels=own | ({keys.TLS_MODE: "istio"} if pod.sidecar else {}),
                     locality=(pod.locality or Locality()).path.rstrip("/"),
                     weight=member.weight,
                     service_account=pod.service_account if pod.namespace == first.namespace else "",
@@ -126,6 +138,11 @@ class SubsetEndpoints:
         fallback = [EndpointGroup(network, spread.fallback_locality(locality), member.weight)]
         groups = spread.groups(peer.cluster, network, locality, member.weight)
         return fallback + groups if spread.has_fallback else groups
+
+
+def _needs_weight(peer: PeerAssignment, member: Member) -> bool:
+    """Return whether a mirror makes a member too light. Envoys count an address on our network only once."""
+    return member.workload is not None and member.weight > 1 and not peer.status.subset_rule
 
 
 def _called(subsets: SubsetAssignment) -> Iterator[tuple[PeerAssignment, Member]]:

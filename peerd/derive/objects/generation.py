@@ -97,7 +97,7 @@ class Generation:
         assignments = sizes.assignments
         subsets = SubsetAssignments(engine, given, tables, assignments, same_network_pods)
         spreading = Spreading(engine, given, called_by_envoys, assignments, subsets.table)
-        groups = SubsetEndpoints(engine, subsets.table, spreading.table, self._services.table)
+        groups = SubsetEndpoints(engine, subsets.table, spreading.table)
         by_gateway = LocalMirror(engine, assignments, gateway.address)
         mirrors = MirrorContents(
             engine,
@@ -131,7 +131,7 @@ class Generation:
             routed.second,
             detours.table,
             mirrors.entries,
-            groups.entries,
+            groups.entries(engine, self._services.table, local.table),
             weighted.entries,
         ]
         self._add_workload_entries(self._services.targets, endpoints)

@@ -81,8 +81,10 @@ def test_a_global_name_that_our_pods_serve_keeps_its_subset_here_on_one_network(
     assert Versions("v1", "v1", host=HOST, flat=True).reached(version="v1") == {"east v1": 100}
 
 
-def test_weights_hold_within_a_subset():
-    mesh = Versions("v1 v2", "v1 v2", annotations=notes(weights="east=25,west=75"))
+@everywhere
+def test_weights_hold_within_a_subset(flat):
+    mesh = Versions("v1 v2", "v1 v2", annotations=notes(weights="east=25,west=75"), flat=flat)
+    assert mesh.percent() == {"east": 25, "west": 75}
     assert mesh.reached(version="v2") == {"east v2": 25, "west v2": 75}
 
 
