@@ -29,7 +29,7 @@ def test_missing_events_are_reported():
     } <= set(total.missing())
 
 
-@pytest.mark.parametrize("plan", ["standalone_plan(3)", "addon_plan(4)"])
+@pytest.mark.parametrize("plan", ["standalone_plan(3)", "addon_plan(4)", "rollout_plan(20)"])
 def test_a_seed_gives_the_same_history_with_any_hash_seed(plan, tmp_path):
     code = (
         "from pathlib import Path; from tests.simulation.seeds import *;"

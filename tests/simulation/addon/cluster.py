@@ -81,6 +81,7 @@ class AddonReplica(Replica):
 
 class AddonCluster(SimCluster):
     new_replica = AddonReplica
+    refusal = None  # of writes (../rollouts/cluster.py)
 
     def __init__(self, name, address, **options):
         super().__init__(name, address, **options)

@@ -56,9 +56,10 @@ class Remote:
         """Yield the Service's name and the Pod of each endpoint that has both, and that can get calls."""
         for (namespace, _), part in self.kinds["endpointslices"].objects.items():
             name = part["metadata"]["labels"]["kubernetes.io/service-name"]
-            for endpoint in part["endpoints"] if (namespace, name) in self.kinds["services"].objects else ():
-                target = endpoint.get("targetRef")
-                if target and (pod := self.kinds["pods"].objects.get((target["namespace"], target["name"]))):
+            targets = filter(None, (endpoint.get("targetRef") for endpoint in part["endpoints"]))
+            keys = dict.fromkeys((target["namespace"], target["name"]) for target in targets)
+            for key in keys if (namespace, name) in self.kinds["services"].objects else ():
+                if pod := self.kinds["pods"].objects.get(key):
                     selector = self.kinds["services"].objects[namespace, name]["spec"]["selector"]
                     is_selected = selector.items() <= pod["metadata"]["labels"].items()
                     if is_selected or any(port["name"] not in dict(NO_PORT) for port in part["ports"]):

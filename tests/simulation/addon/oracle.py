@@ -6,6 +6,7 @@ import msgspec
 
 from peerd.model.address import ip_text
 from peerd.model.kube.kinds import KINDS_BY_NAME
+from peerd.model.mirror import WEIGHTS_MIRROR
 from tests.simulation.truth import LOCAL, TAKEOVER
 from tests.simulation.user_actions import NAMES
 from tests.support.oracles.beside import allocated
@@ -53,7 +54,9 @@ def stale_mirrors(world, istiod):
     ]
     if sorted(remote.peer for remote in peers) != linked:
         yield f"{istiod.name} serves {sorted(istiod.served())} of {sorted(istiod.remotes)}, not {linked}"
-    peers += [remote for remote in istiod.served().values() if remote.peer not in world.clusters]
+    # Only the replica with the Lease sees refused entries. The other keeps a Service that selects nothing.
+    skipped = {*world.clusters, WEIGHTS_MIRROR if istiod.cluster.refusal else ""}
+    peers += [remote for remote in istiod.served().values() if remote.peer not in skipped]
     for replica in istiod.cluster.replicas:
         mirrors = replica.peerd.mirrors
         if (settled := [view.cluster for view in mirrors.view().mirrors if view.settled]) != linked:

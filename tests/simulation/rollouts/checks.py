@@ -93,9 +93,10 @@ class RolloutChecks(IstiodChecks):
 def _unable(replica, now):
     """Return the time until which a replica is excused from writing."""
     cluster, path = replica.cluster, replica.api_path
-    if cluster.api.is_down or path.is_cut or not path.calm or cluster.refuses("delete", "WorkloadEntry"):
+    if cluster.api.is_down or path.is_cut or not path.calm:
         return now + _RETRIED_WITHIN
-    return replica.disturbed_at if has_lease(replica) else now
+    can_write = has_lease(replica) and not cluster.refuses("delete", "WorkloadEntry")
+    return replica.disturbed_at if can_write else now
 
 
 def has_lease(replica):

@@ -45,7 +45,6 @@ class CallingCluster(AddonCluster):
 
     def __init__(self, name, address, **options):
         super().__init__(name, address, **options)
-        self.refusal = None
         self.gateway_ports = {}  # by each cluster IP of our gateway: the port of its Pods behind 15008
         self.api.define(Definition("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget"))
         self.api.define(

@@ -7,10 +7,11 @@ from math import ceil
 from tests.simulation.addon import events as addon
 from tests.simulation.addon.checks import LONG_EXPIRY
 from tests.simulation.faults import NotNow, add_event, some
+from tests.simulation.guarantees import SHARES
 from tests.simulation.process_faults import start_later
 from tests.simulation.rollouts.checks import has_lease
 from tests.simulation.rollouts.cluster import Refusal
-from tests.simulation.rollouts.oracle import SUBSETS
+from tests.simulation.rollouts.oracle import SUBSETS, wrong_shares
 from tests.simulation.rollouts.world import App
 from tests.simulation.truth import GLOBAL, TAKEOVER
 from tests.simulation.user_actions import NAMES
@@ -164,7 +165,7 @@ async def refused_writes(chaos, random):
 
 @partial(add_event, FAULTS, 1, "")
 async def lasting_refusal(chaos, random):
-    """New Pods get no entries. The shares must settle although that goes on."""
+    """New Pods get no entries. The shares must settle, and stay so while peerd tries again."""
     world = chaos.world
     await chaos.heal()
     await world.quiesce()
@@ -173,6 +174,10 @@ async def lasting_refusal(chaos, random):
     for name, service in world.truth.services["east"].items():
         world.scale("east", name, len(service.pods) + random.randint(1, 3))
     await world.quiesce()
+    for _ in range(12):
+        await world.pass_time(2.5)
+        wrong = [text for istiod in world.istiods.values() for text in wrong_shares(world, istiod)]
+        world.validators.check(SHARES, not wrong, f"while entries are refused, {'; '.join(wrong)}")
     world.east.refusal = None
     world.truth.touch("east", world.apps, world.loop.time())
     chaos.note("east", "the refusal ends")

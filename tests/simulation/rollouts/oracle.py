@@ -41,6 +41,8 @@ def wrong_shares(world, istiod):
                 yield from (f"{caller} call {other} {text}" for text in _judge(world, name, calls, wanted))
         # The endpoints of a global name, and the weights of a peer on our network, are entries too.
         if world.east.refusal and (not _is_ordinary(world, name) or _is_flat(world)):
+            for caller, calls in proxies.calls(host, name) if _is_ordinary(world, name) else ():
+                yield from (f"{caller} call {host} {text}" for text in _judge_own_pods(world, name, calls))
             continue
         world.history.checks[SHARES] += 1
         for caller, calls in proxies.calls(host, name):
@@ -69,9 +71,10 @@ def _wanted_by(world, name, caller, calls):
         # Each peer may be half a Pod off.
         slack = (len(wanted) - 1) / 2 / max(1, len(_ready(world, "east", name)))
     if caller == "Envoys" and app.subsets == "routed" and calls:
-        # A subset's last resort gets other requests too, with the weight 1.
-        only_there = _versions(world, "west", name) - _versions(world, "east", name)
-        slack += len(only_there.intersection(SUBSETS)) / calls.total()
+        # A subset's last resort gets other requests too, with the weight 1 for each address.
+        lacking = set(SUBSETS).difference(_versions(world, "east", name))
+        theirs = [version for version in _versions(world, "west", name) if version in lacking]
+        slack += len(theirs if _is_direct(world, "west", name) else set(theirs)) / calls.total()
     return wanted, slack
 
 
@@ -85,6 +88,10 @@ def _judge(world, name, calls, wanted, slack=0.0):
     errors = ((abs(found.get(at, 0) - wanted.get(at, 0)), wanted.get(at, 0)) for at in world.clusters)
     if any(error > max(0.01, share / 10) + slack + 1e-9 for error, share in errors):
         yield f"at {_percent(found)}, not {_percent(wanted)}"
+    yield from _judge_own_pods(world, name, calls)
+
+
+def _judge_own_pods(world, name, calls):
     ours = [calls[pod] for pod in _ready(world, "east", name)]
     if ours and max(ours) > 1.1 * min(ours):
         yield f"unevenly at our own Pods: {[round(weight, 3) for weight in ours]}"
@@ -139,13 +146,16 @@ class _Proxies:
 
     def _of_ztunnels(self, host, name):
         calls, world = Counter(), self._world
+        client = Client(world.east.network, cluster="east")
         try:
-            targets = self._ztunnel.request(Client(world.east.network, cluster="east"), host, 80)
+            targets = self._ztunnel.request(client, host, 80)
         except RefusedError:
             return calls
         for target in targets:
             to = target.workload
-            address = ip_text(to.addresses[0] if to.addresses else to.network_gateway.destination.address)
+            address = ip_text(to.addresses[0]) if to.addresses else ""
+            if not address and not target.problem:
+                ((address, _),) = self._ztunnel.entrances(client, to)
             identity = f"spiffe://cluster.local/ns/shop/sa/{name}-{world.fabric.cluster_at(address)}"
             if to.uid == "east//Pod/shop/wp-1":
                 pods = ["our waypoint"]
@@ -158,7 +168,7 @@ class _Proxies:
 
     def _behind(self, address, host, name):
         world, selector = self._world, ""
-        if isinstance(port := world.east.gateway_ports.get(address), int) and port != 15008:
+        if (port := world.east.gateway_ports.get(address, 15008)) != 15008:
             ways = {_way_of_subset(replica.gateway, host, port) for replica in world.east.replicas}
             if len(ways) > 1 or None in ways:
                 return [f"port {port} of our gateway, which leads to {sorted(map(str, ways))}"]
@@ -205,7 +215,7 @@ def _ready(world, cluster, name):
 
 
 def _versions(world, cluster, name):
-    return {world.pods[pod].version for pod in _ready(world, cluster, name)}
+    return [world.pods[pod].version for pod in _ready(world, cluster, name)]
 
 
 def _by_cluster(world, calls):
