@@ -103,13 +103,15 @@ class Envoys:
         """Istiod sends each locality apart, in sort order. Envoy keeps the first of two equal addresses."""
         kept = {}
         for locality in sorted({endpoint.locality for endpoint in endpoints}):
-            gateways = Counter()
+            gateways, behind = Counter(), Counter()
             for to in (endpoint for endpoint in endpoints if endpoint.locality == locality):
                 if to.network in {"", self._held.network}:
                     kept.setdefault(to.address, to.weight)
                 elif not sidecar or to.labels.get(_TLS_MODE) == "istio":
-                    ways = [way for c in to.clusters for way in c.ways_of_envoys(to.network, sidecar=sidecar)]
-                    gateways.update({way: Fraction(to.weight, len(ways)) for way in ways})
+                    behind[to.network, tuple(to.clusters)] += to.weight
+            for (network, clusters), weight in behind.items():
+                ways = [way for c in clusters for way in c.ways_of_envoys(network, sidecar=sidecar)]
+                gateways.update({way: Fraction(weight, len(ways)) for way in ways})
             kept = dict(gateways) | kept
         return kept
 
