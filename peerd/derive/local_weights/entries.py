@@ -66,6 +66,7 @@ class Demand(Record, frozen=True):
     subset_keys: tuple[str, ...]  # the labels by which DestinationRules choose among the Pods
     by_detour: bool  # ztunnels call the Pods through our gateway, whose weight needs no entry
     obstacle: str = ""  # why some or all proxies cannot learn the weight
+    only: tuple[LocalPod, ...] = ()  # if any, the other Pods get no entries yet
 
     @property
     def is_ordinary(self) -> bool:
@@ -82,7 +83,7 @@ def weight_entries(_ctx: Context, _key: str, demand: Demand) -> dict[str, Genera
     return {
         entry_key(demand.service, demand.host, pod, selector): _entry(demand, pod, selector)
         for selector in demand.selectors
-        for pod in demand.pods
+        for pod in demand.only or demand.pods
     }
 
 

@@ -9,7 +9,14 @@ from msgspec.structs import replace
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local_weights.entries import Demand, Selector, entry_key, mirrored_service, weight_entries
+from peerd.derive.local_weights.entries import (
+    Demand,
+    LocalPod,
+    Selector,
+    entry_key,
+    mirrored_service,
+    weight_entries,
+)
 from peerd.derive.local_weights.spares import Spares
 from peerd.derive.names.generated_names import LOCAL, service_entry_name
 from peerd.derive.routing.assignment import LocalWeights
@@ -82,9 +89,26 @@ class WeightedPods:
             return demand
         obstacle = f"the API server refuses them: {refusal.reason}"
         if not refusal.is_retrying:
-            return demand.refused(obstacle)
+            # The weight of a detour needs no entry. If it went too, each retry would move calls.
+            kept = replace(demand, selectors=(), obstacle=obstacle)
+            return kept if demand.by_detour else demand.refused(obstacle)
         is_written = all(len(self._written(ctx, demand, to)) == len(demand.pods) for to in demand.selectors)
-        return demand if is_written else replace(demand, obstacle=obstacle)
+        return demand if is_written else replace(demand, obstacle=obstacle, only=self._to_retry(ctx, demand))
+
+    def _to_retry(self, ctx: Context, demand: Demand) -> tuple[LocalPod, ...]:
+        """Return the Pods without entries, which are tried first; none once a Pod has a weight.
+
+        A quota refuses only new entries. Each retry would otherwise give the other Pods nearly all calls.
+        """
+        lacking = []
+        for pod in demand.pods:
+            keys = (entry_key(demand.service, demand.host, pod, to) for to in demand.selectors)
+            entries = [entry for key in keys if (entry := ctx.get(self._inputs.written_weights, key))]
+            if any(entry.weight for entry in entries):
+                return ()
+            if not entries:
+                lacking.append(pod)
+        return tuple(lacking)
 
     def _in_effect(self, ctx: Context, _key: str, demand: Demand) -> LocalWeights:
         """Return the weight that the written entries add to the local Pods.

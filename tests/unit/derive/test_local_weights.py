@@ -256,6 +256,21 @@ def test_refused_entries_round_the_shares_until_a_retry_has_written_them():
     assert (mesh.percent()["west"], mesh.east.codes(SERVICE)) == (5, [])
 
 
+def test_a_retry_gives_the_old_pods_no_weight_while_a_quota_refuses_the_new_ones():
+    mesh = weighted(owner(0), owner(1), count=0)
+    mesh.east.apply([RefusedWeightsChange("shop/reviews", "no")])
+    mesh.east.writes = False
+    mesh.east.apply([owner(2), RefusedWeightsChange("shop/reviews", "no", is_retrying=True)])
+    specs = [tree["spec"] for tree in entries(mesh).values()]
+    assert {spec["address"] for spec in specs if spec.get("weight")} == {"10.9.0.3"}
+
+
+def test_a_detour_keeps_its_weights_while_entries_are_refused():
+    mesh = weighted(routed(HOST), labels=GLOBAL)
+    mesh.east.apply([RefusedWeightsChange("shop/reviews", "no")])
+    assert (entries(mesh), mesh.percent(HOST)["west"]) == ({}, 5)
+
+
 def test_another_service_of_the_same_pods_gets_no_entry():
     mesh = weighted(twin(), MirrorSyncChange({"west": True}))
     assert mesh.percent() == {"east": 100}
