@@ -181,6 +181,8 @@ class SubsetAssignments:
                 or any(to.area.region or to.area.zone for to in judge.named),
             )
             members.append(member)
+        if name.plan and name.plan.weighted:
+            members = _within_weight(members, whole, total)
         rest = max(0, whole - sum(member.weight for member in members))
         skipping = tuple(map(str, judge.skipping_routes(peer)))
         needed = tuple(sorted(wanted)) if _is_possible(of_peer) else ()
@@ -214,6 +216,16 @@ def _envoy_weight(name: NameFacts, peer: PeerAssignment) -> int:
     if peer.envoy.entry is None or not peer.envoy.entry.is_selected:
         return 0
     return peer.envoy.weight if peer.hop.balances else peer.envoy.entry.weight
+
+
+def _within_weight(members: list[Member], weight: int, pods: int) -> list[Member]:
+    """Round down the members that gained most, until together they have no more than their peer's *weight*.
+
+    Otherwise two versions could double a small share. *pods* is the number of all the peer's Pods.
+    """
+    excess = max(0, sum(to.weight for to in members) - weight)
+    lighter = sorted(members, key=lambda to: weight * to.pods - to.weight * pods)[:excess]
+    return [replace(to, weight=to.weight - 1) if to in lighter else to for to in members]
 
 
 def _with_subset(peer: PeerMembers, subset: LabelSubset) -> PeerMembers:

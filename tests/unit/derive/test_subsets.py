@@ -88,6 +88,14 @@ def test_weights_hold_within_a_subset(flat):
     assert mesh.reached(version="v2") == {"east v2": 25, "west v2": 75}
 
 
+@pytest.mark.parametrize(("count", "west", "share"), [(9, "v1 v2", 10), (2, "v1 v2 v3", 50)])
+def test_rounded_versions_do_not_raise_the_share_of_their_peer(count, west, share):
+    mesh = Versions(
+        "v1 " * (count - 1) + "v2", west, annotations=notes(weights=f"east={100 - share},west={share}")
+    )
+    assert sum(percent for to, percent in mesh.reached().items() if to.startswith("west")) == share
+
+
 def test_requests_spread_over_the_pods_of_a_group():
     mesh = Versions("v1", "v1 v1 v2 v2 v2 v2")
     mesh.east.apply([PortOverrideChange(PortOverride())])
