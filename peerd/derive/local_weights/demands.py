@@ -9,6 +9,7 @@ from heapq import nsmallest
 from msgspec.structs import replace
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.global_entries.service_entries import EntrySelector
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -92,6 +93,7 @@ class Demands:
         for_envoys = ctx.same(self._called_by_envoys) or has_direct or any(to.bridged for to in weighted)
         # An ordinary name gets these entries in advance if it can, so another team's route changes nothing.
         for_envoys = for_envoys or (name.is_ordinary and all(port for port, _ in info.port_names))
+        subsets = self._subsets_of(ctx, name, host)
         demand = Demand(
             host=host,
             service=info,
@@ -100,11 +102,14 @@ class Demands:
             weight=weight,
             selectors=(Selector.SERVICE_ENTRY,) if for_envoys else (),
             entry_ports=self._entry_ports(ctx, name, info),
-            subset_keys=self._subset_keys(ctx, name, host),
+            subset_keys=_keys_of(subsets),
             by_detour=name.is_mixed and not name.has_waypoint and not has_direct,
         )
         if name.is_ordinary and not name.has_waypoint:
             demand = replace(demand, selectors=(self._selector_for_ztunnels(ctx, demand), *demand.selectors))
+        if any(self._obstacles(ctx, name, demand, Selector.SERVICE_ENTRY)):
+            # The labels of a subset come before its first route only if they do no harm.
+            demand = replace(demand, subset_keys=_keys_of([to for to in subsets if to.is_named]))
         return self._if_safe(ctx, name, demand, has_only_pods=len(pods) == len(endpoints))
 
     def _written(self, ctx: Context, info: ServiceInfo, host: str, pods: Sequence[LocalPod]) -> Iterator[int]:
@@ -174,10 +179,15 @@ class Demands:
         entry = ctx.same(self._service_entries)
         return tuple((port.number, port.name) for port in entry.ports) if entry else ()
 
-    def _subset_keys(self, ctx: Context, name: NameFacts, host: str) -> tuple[str, ...]:
-        """Return the labels that subsets use. The Pods leave a global name, so there any rule counts."""
+    def _subsets_of(self, ctx: Context, name: NameFacts, host: str) -> tuple[LabelSubset, ...]:
+        """Return the subsets of a hostname. The Pods leave a global name, so there any rule counts."""
         others = () if name.is_ordinary else self._subsets.of(ctx, name.service.partition("/")[0], host, None)
-        return tuple(sorted({key for subset in (*name.subsets, *others) for key, _ in subset.labels}))
+        return *name.subsets, *others
+
+
+def _keys_of(subsets: Sequence[LabelSubset]) -> tuple[str, ...]:
+    """Return the labels that *subsets* use, also those that peers may not set."""
+    return tuple(sorted({key for subset in subsets for key, _ in subset.labels}))
 
 
 def _can_be_weighted(name: NameFacts, info: ServiceInfo) -> bool:

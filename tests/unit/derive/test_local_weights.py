@@ -294,6 +294,9 @@ def test_entries_for_envoys_have_the_labels_of_subsets_unless_a_service_selects_
     mesh = weighted(put("Pod", tree), rule(subsets=[{"name": "v1", "labels": {"version": "v1"}}]), count=0)
     assert {to["metadata"]["labels"].get("version") for to in entries(mesh).values()} == {None, "v1"}
     mesh.east.apply([service("all-v1", selector={"version": "v1"})])
+    assert (of_ingress(mesh), mesh.east.codes(SERVICE)) == (5, []), "no route names the subset yet"
+    http = [{"route": [{"destination": {"host": "reviews", "subset": "v1"}}]}]
+    mesh.east.apply([put("VirtualService", attached("VirtualService", "v1", hosts=["reviews"], http=http))])
     assert (len(entries(mesh)), of_ingress(mesh), "WeightsAreRounded" in mesh.east.codes(SERVICE)) == (
         1,
         0,
