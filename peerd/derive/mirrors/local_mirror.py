@@ -11,7 +11,7 @@ from peerd.model.federation import NetworkGateway
 from peerd.model.mirror import LOCAL, ZTUNNELS, Mirrored, MirrorGateway, MirrorKey, MirrorSlice
 from peerd.model.private_networks import PrivateNetwork
 
-_NETWORK = f"{PrivateNetwork.LOCAL}gateway"
+LOCAL_NETWORK = f"{PrivateNetwork.LOCAL}gateway"
 
 
 class LocalMirror:
@@ -23,7 +23,9 @@ class LocalMirror:
         assignments: Collection[str, LoadAssignment],
         address: Collection[str, NetworkGateway],
     ) -> None:
-        self.network = engine.derive_many("network of our gateway", address, lambda *_: {LOCAL: _NETWORK})
+        self.network = engine.derive_many(
+            "network of our gateway", address, lambda *_: {LOCAL: LOCAL_NETWORK}
+        )
         self.objects = (
             engine.derive_many("our gateway in its mirror", address, _gateway),
             engine.derive_many("local Pods in detours", assignments, _placeholder_pods),
@@ -32,8 +34,8 @@ class LocalMirror:
 
 def _gateway(_ctx: Context, _key: str, address: NetworkGateway) -> dict[MirrorKey, Mirrored]:
     """Return the Gateway that leads ztunnels to our own gateway's Service."""
-    gateway = MirrorGateway(_NETWORK, (address.value,), HBONE_PORT, address.service_account, ZTUNNELS)
-    return {(LOCAL, "gateways", address.namespace, _NETWORK): gateway}
+    gateway = MirrorGateway(LOCAL_NETWORK, (address.value,), HBONE_PORT, address.service_account, ZTUNNELS)
+    return {(LOCAL, "gateways", address.namespace, LOCAL_NETWORK): gateway}
 
 
 def _placeholder_pods(_ctx: Context, _key: str, assignment: LoadAssignment) -> dict[MirrorKey, Mirrored]:

@@ -13,6 +13,7 @@ from peerd.derive.mirrors.addressable_pods import AddressablePods
 from peerd.derive.mirrors.entry_waypoints import EntryWaypoints
 from peerd.derive.mirrors.gateway_entries import entry_selector, gateway_entries, missing_entries
 from peerd.derive.mirrors.identities import IdentityMirror
+from peerd.derive.mirrors.local_mirror import LOCAL_NETWORK
 from peerd.derive.mirrors.networks import MirrorNetworks
 from peerd.derive.mirrors.placeholder_pods import PlaceholderPods
 from peerd.derive.mirrors.same_network_pods import SameNetworkPods, port_name
@@ -36,7 +37,6 @@ from peerd.model.mirror import (
     MirrorUse,
     node_name,
 )
-from peerd.model.private_networks import PrivateNetwork
 
 _Objects = dict[MirrorKey, Mirrored]
 
@@ -124,7 +124,7 @@ class MirrorContents:
 
     def _kept_networks(self, ctx: Context, _key: str, taken: dict[str, bool]) -> dict[str, str]:
         """Return a network for each of our own mirrors that istiod has taken."""
-        networks = {WEIGHTED: self._mesh.of(ctx).network, LOCAL: f"{PrivateNetwork.LOCAL}gateway"}
+        networks = {WEIGHTED: self._mesh.of(ctx).network, LOCAL: LOCAL_NETWORK}
         return {cluster: network for cluster, network in networks.items() if cluster in taken}
 
     def _objects(self, ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment) -> _Objects:

@@ -41,10 +41,8 @@ class RoutingTables:
             engine, given.global_services.wire, exports.table
         )
         self.steering = SteeringPolicies(engine, given)
-        ends, self.ingresses = (
-            Ends(engine, given),
-            Ingresses(engine, given, given.global_services.traffic.objects),
-        )
+        ends = Ends(engine, given)
+        self.ingresses = Ingresses(engine, given, given.global_services.traffic.objects)
         self.ends, self.mixed = ends, MixedNames(engine, given, self.steering.table)
         self.outbound = OutboundDrops(engine, given, ends, exports=exports, hop=hop, ingresses=self.ingresses)
         if given.settings.mode.has_mirrors:

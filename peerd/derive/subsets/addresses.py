@@ -4,26 +4,23 @@ peerd/gateway/subset_addresses.py writes them. They lead to ports that the gatew
 a new subset replaces no Pod.
 """
 
-from collections.abc import Iterable
-
 from msgspec.structs import replace
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
 from peerd.derive.hop.links import OLDEST_ENVOY, HopLinks
-from peerd.derive.hop.replicas import as_network_gateway, probed_health
+from peerd.derive.hop.replicas import as_network_gateway, gateway_if_ready, probed_health
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.health import address_text
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.subsets.records import Obstacle, SubsetAddress
 from peerd.limits import SUBSET_ADDRESS_SHARE, SUBSET_ADDRESSES
 from peerd.model.address import parse_ip
 from peerd.model.federation import NetworkGateway
 from peerd.model.gateway_config import GatewayListener, ListenerKind, is_older_envoy
-from peerd.model.keys import GATEWAY_NAME, SUBSET_RESERVATIONS
+from peerd.model.keys import SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 from peerd.model.routing import Health
@@ -48,7 +45,7 @@ class SubsetAddresses:
 
     def __init__(self, engine: Engine, given: GivenWorkloads, hop: HopLinks) -> None:
         self._given = given
-        self._pods = engine.index("ready Pods of Gateways", given.inputs.pods, _gateway_if_ready)
+        self._pods = engine.index("ready Pods of Gateways", given.inputs.pods, gateway_if_ready)
         self.gateway = engine.derive("gateway for subsets", given.info.gateways, self._usable_gateway)
         services = engine.derive_many("Services for subsets", self.gateway, self._services)
         addresses = engine.derive("addresses for subsets", services, lambda _c, _k, to: to.address)
@@ -158,9 +155,3 @@ def _reservations(_ctx: Context, number: int, found: _Address) -> dict[tuple[str
         (service, each.link, number): replace(found.address, selector=each.selector)
         for service, each in decode_reservations(found.reservations).items()
     }
-
-
-def _gateway_if_ready(_uid: str, pod: PodFacts) -> Iterable[str]:
-    if pod.captured or pod.terminating or not pod.healthy:
-        return ()
-    return [f"{pod.shape.namespace}/{value}" for key, value in pod.shape.labels if key == GATEWAY_NAME]

@@ -143,9 +143,12 @@ class RemoteCluster:
                     capacity=entry.spec.weight,
                 )
 
+    def _network_gateways(self):
+        return [tree for tree in self.all("Gateway") if NETWORK in tree["metadata"]["labels"]]
+
     def ways_of_ztunnels(self):
         """Yield the network, address, namespace, account and text of each. The port is always 15008."""
-        for tree in self.all("Gateway"):
+        for tree in self._network_gateways():
             meta = tree["metadata"]
             network, account = (
                 meta["labels"][NETWORK],
@@ -159,7 +162,7 @@ class RemoteCluster:
         """A sidecar takes every listener. The other Envoys need HBONE."""
         return [
             f"{address['value']}:{listener['port']}"
-            for tree in self.all("Gateway")
+            for tree in self._network_gateways()
             if tree["metadata"]["labels"][NETWORK] == network
             for listener in tree["spec"]["listeners"]
             if sidecar or listener["protocol"] == "HBONE"
