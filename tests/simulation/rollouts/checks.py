@@ -11,6 +11,7 @@ from tests.support.oracles.istiod_model.remote_clusters import RemoteCluster
 
 _LEFT_WITHIN = 2.0
 _RETRIED_WITHIN = 60.0  # seconds until a failed watch or write has been tried again
+_CLOSED_WITHIN = 5.0  # peerd reports a name that stays open for longer
 _ENTRIES = "ServiceEntry", "WorkloadEntry"
 
 
@@ -19,6 +20,7 @@ class RolloutChecks(IstiodChecks):
         super().__init__(world)
         self._stopped_at = {}  # by the address of each local Pod that must get no calls
         self._unable_until = {}  # by replica: when it last could not write
+        self._api_fault_at = self._names_refused_at = -inf
         self._judged = None
         self._had_waypoint = set()  # clusters and Services
 
@@ -30,6 +32,10 @@ class RolloutChecks(IstiodChecks):
         east = self._world.east
         for replica in east.replicas:
             self._unable_until[replica] = max(self._unable_until.get(replica, 0.0), _unable(replica, now))
+            if not replica.api_path.calm:
+                self._api_fault_at = now
+        if east.refuses("update", "ServiceEntry"):
+            self._names_refused_at = now
         writer = min(east.replicas, key=self._unable_until.get)
         latest = now - _LEFT_WITHIN
         due = {address for address, at in self._stopped_at.items() if at < latest}
@@ -44,6 +50,15 @@ class RolloutChecks(IstiodChecks):
             if address in due
         ]
         self.check(LOCAL_PODS_LEAVE, not late, f"{writer.name} can write, but {'; '.join(late[:3])}")
+
+    def has_provoked(self, code, now):
+        """Return whether a recent fault makes the error *code* a true report."""
+        if code == "NameStillOpen":
+            unable_until = min(self._unable_until.values(), default=now)
+            return now - max(unable_until, self._names_refused_at) <= _CLOSED_WITHIN
+        # A random 403 looks like a missing right, and a refusal that is cut off loses its text.
+        by_chance = "PolicyKindForbidden", "WriteRefused", "GlobalNameNotWritten"
+        return code in by_chance and now - self._api_fault_at <= _CLOSED_WITHIN
 
     def _of_istiods(self, addresses):
         """Yield the proxies, host and address of endpoints from entries. istiod follows Pods by itself."""

@@ -76,6 +76,7 @@ class RolloutWorld(AddonWorld):
     def expects_error(self, process, event):
         # A route may name a version that no cluster runs.
         is_provoked = REFUSED in event.get("problem", "") or event.get("code") == "SubsetHasNoEndpoint"
+        is_provoked = is_provoked or self.validators.has_provoked(event.get("code"), self.loop.time())
         return is_provoked or super().expects_error(process, event)
 
     def _cluster_type(self, istiods):
