@@ -51,7 +51,7 @@ def _exports(cluster):
     Beside istiod, a waypoint accepts no calls from other clusters.
     """
     return {
-        name: msgspec.structs.replace(export, capacity=()) if export.waypoint else export
+        name: msgspec.structs.replace(export, capacity=(), pods_unready=False) if export.waypoint else export
         for name, export in cluster.exports.items()
     }
 
