@@ -25,8 +25,8 @@ class Turn(Record, frozen=True):
     Objects of a namespace that have a topic in common depend on each other. Among them, writes come before
     deletions, in the `order` that `Writer.ensure` was given. An object lends its turn to those before it.
 
-    A write that `removes` an endpoint passes its object's rate limit. It cannot repeat without a write that
-    adds the endpoint again, and that one is limited.
+    A write that `removes` an endpoint passes its object's rate limit. The write that adds the endpoint again
+    waits longer for that, so the object's rate stays the same.
     """
 
     urgency: Urgency = Urgency.USUAL

@@ -389,7 +389,8 @@ class Writer:
         self._queue.add(item, now, max(wait, pause))
 
     def _count(self, item: ManagedObject) -> None:
-        if item.is_paced:
+        """Charge a write to its object. A removal pays only once, because its retries wait for no token."""
+        if item.is_paced or not item.failures:
             self._object_limits.take(item.ref, self._clock.monotonic())
 
     def _item(self, ref: Ref) -> ManagedObject:

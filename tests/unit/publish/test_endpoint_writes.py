@@ -160,7 +160,7 @@ async def test_a_flapping_pod_causes_few_writes(replica):
     for _ in range(100):
         await replica.want(local(0), wait=0.3)
         await replica.drop(local(0), wait=0.3)
-    assert len(replica.api.writes) <= 2 * (5 + 6)
+    assert len(replica.api.writes) <= 5 + 6 + 1
 
 
 @in_virtual_time
