@@ -2,6 +2,7 @@
 
 import asyncio
 import urllib.request
+from copy import deepcopy
 
 import pytest
 
@@ -71,9 +72,7 @@ async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):
             lambda each=f"shop/{name}.shop.mesh.internal": len(client.remote(each)) == 1, 60, name
         )
         recording.add(scrape(east))
-    check_data(recording, [each.replace("$__rate_interval", "1m") for each in ISTIOD], tmp_path)
-    check_data(recording, board(), tmp_path)
-    check_alerts(recording, {}, tmp_path)
+    healthy = deepcopy(recording)
 
     await west.replicas["west-0"].kill()
 
@@ -83,6 +82,11 @@ async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):
 
     await east.until(lost, 30, "the loss in the metrics of both replicas")
     recording.add(scrape(east))
+
+    # promtool comes last. On busy cores, it takes so long that west would turn stale meanwhile.
+    check_data(healthy, [each.replace("$__rate_interval", "1m") for each in ISTIOD], tmp_path)
+    check_data(healthy, board(), tmp_path)
+    check_alerts(healthy, {}, tmp_path)
     check_alerts(recording, {"PeerdPeerDown": 1}, tmp_path)
 
 
