@@ -64,13 +64,6 @@ async def add_pods(api: aiohttp.ClientSession, numbers: range, services: int) ->
     await _each(api, _pods(numbers, services, services), _create)
 
 
-async def start_pod(api: aiohttp.ClientSession, number: int, services: int) -> None:
-    """Create a Pod that runs, but is not ready yet. The cluster must have as many Nodes as Services."""
-    (pod,) = _pods(range(number, number + 1), services, services)
-    pod["status"]["conditions"] = _conditions(ready=False)
-    await _create(api, pod)
-
-
 async def delete_pod(api: aiohttp.ClientSession, number: int, services: int) -> float:
     """Delete a Pod at once. Return the monotonic time of the response."""
     await _send(api, "DELETE", _pod_path(number, services), {"gracePeriodSeconds": 0})
