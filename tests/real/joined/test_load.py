@@ -1,11 +1,9 @@
 """East's waypoint and ingress gateway send 60 % of what six Pods of a peer can answer."""
 
-import re
 import time
 from contextlib import ExitStack, nullcontext
 
 import pytest
-import yaml
 
 from tests.real import faults, load, sample
 from tests.real.calls import Calls
@@ -15,7 +13,7 @@ from tests.real.joined.game_day.judge import documented_costs
 from tests.real.joined.waypoints import applied_in, waypoints
 from tests.real.load import LIMITED, POD_RATE, PORTS, by_pod, scale, summary, way
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, WITH_GLOBAL_NAME, expect_routed, ordinary
-from tests.support.rigs.documented import ROOT
+from tests.support.rigs.documented import rule_with
 
 RATE = 0.6 * 6 * POD_RATE
 FAST_POD_RATE = 20
@@ -110,11 +108,7 @@ def test_requests_leave_a_pod_that_leaves_its_service_and_lives_on(staged, calle
 
 def manuals_rules(field):
     """Return the DestinationRule with this *field* from the guide to fail-over, for both Services."""
-    page = (ROOT / "docs/apps/http-failover.md").read_text("utf-8")
-    (text,) = (block for block in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL) if field in block)
-    return [
-        yaml.safe_load(text.replace("reviews", name).replace("shop", NAMESPACE)) for name in (LIMITED, PLAIN)
-    ]
+    return [rule_with(field, name, NAMESPACE) for name in (LIMITED, PLAIN)]
 
 
 @pytest.fixture

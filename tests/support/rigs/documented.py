@@ -182,6 +182,17 @@ def http_failover(kind):
     return next(text for _, text in shown if f"\nkind: {kind}\n" in text)
 
 
+def rule_with(field, service, namespace):
+    """Return the guides' DestinationRule for a Service, with the `trafficPolicy` that shows this *field*."""
+    shown = (*blocks("docs/apps/http-failover.md"), *blocks("docs/apps/releases.md"))
+    (tree,) = (yaml.safe_load(text) for _, text in shown if field in text)
+    rule = yaml.safe_load(
+        http_failover("DestinationRule").replace("reviews", service).replace("shop", namespace)
+    )
+    rule["spec"]["trafficPolicy"] = tree.get("spec", tree)["trafficPolicy"]
+    return rule
+
+
 def anchors(path):
     text = BLOCK.sub("", path.read_text("utf-8"))
     headings = re.findall(r"^#+ (.+)$", text, re.MULTILINE)
