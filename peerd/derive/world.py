@@ -45,6 +45,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.exports.suspects import Suspects
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
+from peerd.derive.gateways.own_gateway import OwnGateway
 from peerd.derive.given import Given
 from peerd.derive.global_entries.lost_fields import UnsupportedServiceFields
 from peerd.derive.global_entries.placement import EntryPlacements
@@ -239,6 +240,7 @@ class World:
         return GivenWorkloads(
             **vars(given),
             info=info,
+            own_gateway=OwnGateway(engine, given),
             policies=policies,
             endpoints=endpoints,
             ownership=ownership,
@@ -322,7 +324,7 @@ class World:
         assignments, mirrors, gateway, subsets = generation.for_addon(self.flat.owned)
         self._commit_as("hop_replicas", gateway.probed)
         self._commit_as("gateway_egress", gateway.egress.table)
-        self._report(gateway.diagnostics)
+        self._report(*gateway.diagnostics(engine, assignments))
         self._commit_as("mirrors", mirrors.networks.mirrors)
         self._commit_as("mirrored", *mirrors.tables)
         self._commit_as("mirror_uses", mirrors.uses)
@@ -350,7 +352,7 @@ class World:
         self._commit_as("subset_refusals", subsets.egress.refusals)
         self._commit_as("subset_routes", gateway.routes)
         self._commit_as("subset_groups", gateway.wanted)
-        status = SubsetStatuses(self.engine, given, subsets.table)
+        status = SubsetStatuses(self.engine, given, subsets.table, addresses.faults)
         self._report(status.diagnostics)
         return status.table
 

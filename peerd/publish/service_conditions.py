@@ -16,6 +16,7 @@ from peerd.model.bridge import Bridge
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import FederatedName
 from peerd.model.printable import some
+from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
@@ -51,6 +52,10 @@ _WITHOUT_PODS = {"OnlyElsewhere", "NoEndpoints", ReachProblem.PeersLeftOut.reaso
 _CLOSING = {Reason.CLOSED, Reason.NO_GLOBAL_NAMES}
 _FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
 _MARKED = REFUSALS | _CLOSING | _FAULTS
+_DROPPED_BY = {
+    NetworkPolicyProblem.NetworkPolicyFailsCalls.code: "NetworkPolicy",
+    AddonProblem.GatewayReplicaFailsCalls.code: "OwnGateway",
+}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",
@@ -267,11 +272,9 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
 
 
 def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
-    """Make `Routed` false while a NetworkPolicy drops the calls to a peer, or the peer refuses them."""
+    """Make `Routed` false while a NetworkPolicy or our own gateway drops calls, or the peer refuses them."""
     for each in sorted(diagnostics) if routed.status == "True" else ():
-        is_dropped = each.code == NetworkPolicyProblem.NetworkPolicyFailsCalls.code
-        if is_dropped or RefusedProblem.has(each):
-            reason = "NetworkPolicy" if is_dropped else "Refused"
+        if reason := "Refused" if RefusedProblem.has(each) else _DROPPED_BY.get(each.code):
             return false(ROUTED, reason, f"{routed.message}; {each.message}")
     return routed
 

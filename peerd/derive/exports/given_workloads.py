@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.own_peer_info import OwnPeerInfo
+from peerd.derive.gateways.own_gateway import OwnGateway
 from peerd.derive.incremental.engine import Collection
 from peerd.derive.policy.policies import Policies
 from peerd.derive.workloads.endpoints import Endpoints
@@ -14,9 +15,10 @@ from peerd.model.address import Workload
 
 @dataclass(frozen=True)
 class GivenWorkloads(GivenNames):
-    """Adds this cluster's description for peers, its policies and its workloads."""
+    """Adds this cluster's description for peers, its gateway, its policies and its workloads."""
 
     info: OwnPeerInfo
+    own_gateway: OwnGateway
     policies: Policies
     endpoints: Endpoints
     ownership: Ownership

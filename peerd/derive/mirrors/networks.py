@@ -13,7 +13,6 @@ from math import ceil
 from msgspec.structs import replace
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
-from peerd.derive.hop.replicas import host_for_ztunnels
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth, healthiest
 from peerd.derive.imports.network_gateways import remote_network
@@ -155,7 +154,7 @@ class MirrorNetworks:
         self._mesh = given.mesh
         self._views = given.inputs.views
         self._gateways = gateways = given.gateways
-        self._hop = tables.hop
+        self._hop, self._host_for_ztunnels = tables.hop, given.own_gateway.host_for_ztunnels
         self._port_override = given.inputs.port_override
         self._spread = engine.index("networks that spread, by cluster", spread, lambda _k, to: (to.cluster,))
         reserved = engine.derive_many("addresses of peers' groups", subsets, _subset_addresses)
@@ -239,7 +238,7 @@ class MirrorNetworks:
             sidecar_port=0 if info is None else info.sidecar_port,
             is_avoided=health is Health.FAILING or not remaining_share(gateway, info),
             hop=hop,
-            hop_host=host_for_ztunnels(ctx, self._mesh, hop, hop_service(hop.gateway.name)) if hop else "",
+            hop_host=self._host_for_ztunnels(ctx, hop, hop_service(hop.gateway.name)) if hop else "",
             is_flat=is_flat,
             uses_hop=bool(gateways) and ctx.same(self._hop.in_use) is not None,
         )

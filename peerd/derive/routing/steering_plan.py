@@ -46,6 +46,12 @@ class SteeringPlan(Record, frozen=True):
         """Each cluster's part of the calls, from 0 to 1."""
         return {to.cluster: to.route.part or 0 for to in self.routes.values()}
 
+    @property
+    def relies_on_peers(self) -> bool:
+        """Whether our own Pods must not take all calls: they get under a third, or lack `min-ready`."""
+        own = self.routes[""].route if "" in self.routes else None
+        return own is None or own.reason is Reason.FEW_READY or (own.part is not None and own.part < 1 / 3)
+
     def whole_weight(self, ours: int) -> float:
         """Return the total weight of all clusters, if the local Pods together have the weight *ours*.
 

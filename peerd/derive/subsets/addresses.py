@@ -8,25 +8,22 @@ from msgspec.structs import replace
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
+from peerd.derive.gateways.own_gateway import ASK_OPERATOR, GatewayFault, ProbeTargets, probe_targets
 from peerd.derive.hop.links import OLDEST_ENVOY, HopLinks
-from peerd.derive.hop.replicas import as_network_gateway, gateway_if_ready, probed_health
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
-from peerd.derive.imports.health import address_text
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.subsets.records import Obstacle, SubsetAddress
 from peerd.limits import SUBSET_ADDRESS_SHARE, SUBSET_ADDRESSES
-from peerd.model.address import parse_ip
 from peerd.model.federation import NetworkGateway
 from peerd.model.gateway_config import GatewayListener, ListenerKind, is_older_envoy
 from peerd.model.keys import SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
-from peerd.model.routing import Health
 from peerd.model.subset_addresses import SUBSET_PORTS, decode_reservations, subset_service
 
-_CHECK = "let an operator run peerd check"
+_PORTS = f"ports {SUBSET_PORTS[0]} to {SUBSET_PORTS[-1]}"
 
 
 class _Address(Record, frozen=True):
@@ -41,11 +38,11 @@ class SubsetAddresses:
 
     Under `ONLY`, `gateway` has the Gateway that can carry subsets. While it has an address, `callers` says
     who may use that, `replicas` has its ready Pods, and `links` has the peers that it leads to.
+    `faults` is by the number of an address.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads, hop: HopLinks) -> None:
-        self._given = given
-        self._pods = engine.index("ready Pods of Gateways", given.inputs.pods, gateway_if_ready)
+        self._given, self._own = given, given.own_gateway
         self.gateway = engine.derive("gateway for subsets", given.info.gateways, self._usable_gateway)
         services = engine.derive_many("Services for subsets", self.gateway, self._services)
         addresses = engine.derive("addresses for subsets", services, lambda _c, _k, to: to.address)
@@ -69,17 +66,20 @@ class SubsetAddresses:
             used,
             lambda ctx, _k, number: self._probe_targets(ctx, ctx.get(addresses, number)),
         )
-        self._obstacles = engine.derive("faults of addresses for subsets", addresses, self._find_obstacle)
+        self.faults = engine.derive("faults of addresses for subsets", addresses, self._find_fault)
 
-    def obstacle(self, ctx: Context, address: SubsetAddress | None) -> Obstacle | None:
-        """Return why a group has no *address*, or why that must get no requests; None if it works."""
-        if address is not None:
-            return ctx.get(self._obstacles, address.number)
+    def obstacle(self, ctx: Context, to: SubsetAddress | None, plan: SteeringPlan | None) -> Obstacle | None:
+        """Return why a group has no address, or why a name with this *plan* must avoid it; or else None."""
+        if to is not None:
+            fault = ctx.get(self.faults, to.number)
+            if fault is None or (not fault.is_down and plan and plan.relies_on_peers):
+                return None
+            remedy = f"{ASK_OPERATOR}, and allow connections to the {_PORTS} of its Pods"
+            return Obstacle(fault.cause, remedy, allows_last_resort=not fault.is_down)
         if ctx.get(self.gateway, ONLY) is None:
             return Obstacle(
                 "this cluster has no east-west gateway that can carry subsets",
-                f"let peerd run one with Envoy 1.{OLDEST_ENVOY} or later, and keep its ports"
-                f" {SUBSET_PORTS[0]} to {SUBSET_PORTS[-1]} free",
+                f"let peerd run one with Envoy 1.{OLDEST_ENVOY} or later, and keep its {_PORTS} free",
             )
         return Obstacle(
             "our east-west gateway has no address for these Pods yet",
@@ -98,13 +98,9 @@ class SubsetAddresses:
         """Return the gateway's Services for subsets by number, if they lead to the right port."""
         meta, found = gateway.metadata, {}
         for number, target in enumerate(SUBSET_PORTS):
-            service = ctx.get(
-                self._given.inputs.services, f"{meta.namespace}/{subset_service(meta.name, number)}"
-            )
-            if service is None or (ip := parse_ip(service.spec.cluster_ip)) is None:
-                continue
-            if any((port.port, port.target_port) == (HBONE_PORT, target) for port in service.spec.ports):
-                address = as_network_gateway(self._given.mesh.of(ctx), gateway, ip, HBONE_PORT)
+            name = subset_service(meta.name, number)
+            service = ctx.get(self._given.inputs.services, f"{meta.namespace}/{name}")
+            if service and (address := self._own.service(ctx, gateway, name, target)):
                 text = service.metadata.annotations.get(SUBSET_RESERVATIONS, "")
                 found[number] = _Address(SubsetAddress(number, address), text)
         return found
@@ -120,33 +116,16 @@ class SubsetAddresses:
         self, ctx: Context, _key: str, addresses: tuple[SubsetAddress, ...]
     ) -> tuple[NetworkGateway, ...] | None:
         """Return the gateway's ready Pods, each with the port behind the first address."""
-        if (gateway := ctx.get(self.gateway, ONLY)) is None:
-            return None
-        mesh, pods = self._given.mesh.of(ctx), ctx.find(self._pods, str(gateway.key))
-        return tuple(as_network_gateway(mesh, gateway, pod.addresses[0], addresses[0].port) for pod in pods)
+        gateway = ctx.get(self.gateway, ONLY)
+        return self._own.replicas(ctx, gateway, addresses[0].port) if gateway else None
 
-    def _probe_targets(
-        self, ctx: Context, address: SubsetAddress | None
-    ) -> dict[tuple[str, str, str], NetworkGateway]:
-        """Return an address and the gateway's Pods in the form of `Commit.paths`."""
-        targets = (address.gateway, *ctx.find(self.replicas, ONLY)) if address else ()
-        return {(to.gateway.namespace, to.gateway.name, address_text(to)): to for to in targets}
+    def _probe_targets(self, ctx: Context, address: SubsetAddress | None) -> ProbeTargets:
+        return probe_targets(address.gateway, *ctx.find(self.replicas, ONLY)) if address else {}
 
-    def _find_obstacle(self, ctx: Context, _number: int, address: SubsetAddress) -> Obstacle | None:
-        """Return why our gateway cannot take the requests for an address now, or None."""
-        key, callers = str(address.gateway.gateway), ctx.get(self.callers, ONLY)
-        replicas, probes = ctx.find(self.replicas, ONLY), ctx.get(self._given.inputs.probes, key)
-        if not replicas or callers is None or not callers.issuers:
-            return Obstacle(f"our gateway {key} is not ready", _CHECK)
-        silent = [to for to in (address.gateway, *replicas) if probed_health(to, probes) is Health.FAILING]
-        if not silent:
-            return None
-        return Obstacle(
-            f"our gateway {key} does not answer probes at {address_text(silent[0])}",
-            f"allow connections to the ports {SUBSET_PORTS[0]} to {SUBSET_PORTS[-1]} of its Pods,"
-            f" or {_CHECK}",
-            allows_last_resort=address.gateway not in silent,
-        )
+    def _find_fault(self, ctx: Context, _number: int, address: SubsetAddress) -> GatewayFault | None:
+        if (callers := ctx.get(self.callers, ONLY)) is None or not callers.issuers:
+            return GatewayFault(f"our gateway {address.gateway.gateway} is not ready")
+        return self._own.fault(ctx, address.gateway, *ctx.find(self.replicas, ONLY))
 
 
 def _reservations(_ctx: Context, number: int, found: _Address) -> dict[tuple[str, str, int], SubsetAddress]:

@@ -167,7 +167,7 @@ class SubsetAssignments:
         for selector, equal in () if is_spare else groups.items():
             address, pods = addresses.get(selector), sum(group.healthy for group in equal)
             dropped = judge.of_network_policies(peer, address) if address else None
-            obstacle = _worst(of_peer, dropped, self.addresses.obstacle(ctx, address))
+            obstacle = _worst(of_peer, dropped, self.addresses.obstacle(ctx, address, name.plan))
             shown = labels.freeze(labels_in(selector))
             member = Member(
                 labels=shown,

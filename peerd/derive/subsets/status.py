@@ -8,6 +8,7 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import Backend, TrafficObject
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.label_subsets import LabelSubset
+from peerd.derive.gateways.own_gateway import GatewayFault
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.network.inbound import FIELD
 from peerd.derive.problems import keyed, some_of
@@ -17,6 +18,7 @@ from peerd.derive.subsets.records import Obstacle, PeerMembers, SubsetAssignment
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import INGRESS_USE_WAYPOINT
 from peerd.model.pod_groups import may_share
+from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.subsets import SubsetProblem
 from peerd.model.routing import Effect, Reason
@@ -26,9 +28,13 @@ class SubsetStatuses:
     """Keeps a SubsetStatus in `table` for each hostname with subsets by labels."""
 
     def __init__(
-        self, engine: Engine, given: GivenWorkloads, subsets: Collection[str, SubsetAssignment]
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        subsets: Collection[str, SubsetAssignment],
+        faults: Collection[int, GatewayFault],
     ) -> None:
-        self._given = given
+        self._given, self._faults = given, faults
         self.table = engine.derive("status of subsets", subsets, self._status)
         self.diagnostics = engine.derive_many(
             "problems of subsets", self.table, lambda _c, _k, to: to.problems
@@ -53,6 +59,11 @@ class SubsetStatuses:
                 cut_off = cut_off or (f"{route} leads to {backend}, but {cause}" if is_owners else "")
             problems |= keyed(found, str(backend))
         owner = f"Service/{name.service}" if has_service else f"Namespace/{name.service.partition('/')[0]}"
+        used = (to.address for peer in assignment.peers for to in peer.members if to.address and to.weight)
+        faults, host = (ctx.get(self._faults, address.number) for address in used), key.partition("/")[2]
+        if fault := next((each for each in faults if each and each.fails_calls), None):
+            problem = AddonProblem.GatewayReplicaFailsCalls(owner, ATTACHED_FIELD, host, fault.cause)
+            problems |= keyed([problem], f"subsets of {host}")
         for opening in assignment.openings:
             problem = opening.as_problem(NetworkPolicyProblem.NetworkPolicyFailsCalls, owner, FIELD)
             problems |= keyed([problem], problem.message)

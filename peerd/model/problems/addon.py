@@ -134,6 +134,11 @@ class AddonProblem(Area):
         "{fix}",
         remedy="label the Service istio.io/global=true, and call its ordinary name",
     )
+    GatewayReplicaFailsCalls = Error[str, str](
+        "some calls to {host} fail, because {cause}",
+        "let an operator delete that Pod of the gateway, or wait until Kubernetes marks it as not ready",
+        means="some calls fail at a silent Pod of our own gateway, and the local Pods cannot take them all",
+    )
     PortNotInAllPeers = Warn[str, str](
         "calls to {host} may fail on port {ports}, which only some clusters have",
         "give the Service the same ports in all clusters",

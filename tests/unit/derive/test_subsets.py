@@ -194,7 +194,7 @@ SILENT = Probed(tuple(ProbedAddress(f"10.97.255.{number}:15008", FAILING) for nu
 @pytest.mark.parametrize(
     ("changes", "cause"),
     [
-        (put_all(*running_gateway(ready=False)), "is not ready"),
+        (put_all(*running_gateway(ready=False)), "has no ready Pod"),
         ([ProbeChange(ObjectKey("istio-system", "eastwest"), SILENT)], "does not answer probes"),
         ([gone("Gateway", "istio-system", "eastwest")], "has no east-west gateway"),
         (put_all(NO_EGRESS), "NetworkPolicy istio-system/closed"),
