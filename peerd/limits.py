@@ -202,6 +202,12 @@ COMPARED_PATHS = Limit("compared_paths", 200, "paths",
 PROBED_ADDRESSES = Limit("probed_addresses", 80, "addresses/s",
     "Each address is probed less often, so calls leave a dead cluster later.",
     "Up to 80 addresses are probed every second, and 2,000 every 25 s.")
+MEASURED_PATHS = Limit("measured_paths", 8, "addresses/s",
+    "The loss of each address is measured less often, so calls leave a lossy one later.",
+    "A measurement opens eight TCP connections. Addresses that lose packets have a second such budget.")
+CONNECTION_RENEWALS = Limit("connection_renewals", 5, "renewals",
+    "The next renewal waits for up to two minutes, and so long Envoys may keep dead connections.",
+    "Counts over ten minutes: the silences of each peer, and the replicas of our gateway that turn unready.")
 PROBED_PEERS = Limit("probed_peers", 5, "peers/s",
     "Calls leave a cluster later if its gateway answers and its workloads do not.",
     "Up to 20 peers are asked every 4 s whether any workload answers.")

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
+from peerd.app.dead_connections import DeadConnections
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
 from peerd.app.intake import Intake
@@ -114,6 +115,9 @@ class Components:
             peer_changed=self._peer_changed,
         )
         self._snapshots = self.federation.snapshots(permit, partial(self.problems.replace, "snapshot"))
+        self._dead_connections = DeadConnections(
+            parts.clock, self.federation.renew_connections, self.pipeline.submit
+        )
         self.paths = PeerPaths(
             parts,
             self.federation,
@@ -122,6 +126,7 @@ class Components:
             probe_failover=config.follows_probes,
             emit=self.pipeline.submit,
             changed=self._path_changed,
+            silenced=self._dead_connections.note_silence if config.mode.has_mirrors else None,
         )
         self.mirrors = self._build_mirrors(permit)
         if publishing is not None:
@@ -312,6 +317,7 @@ class Components:
         self.federation.committed(commit)
         self._renewals.pins.configure(commit.peers)
         self._rollouts.committed(commit)
+        self._dead_connections.committed(commit)
         self.dials.committed(commit)
         self.paths.committed(commit)
         self.gateways.committed(commit)

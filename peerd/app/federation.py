@@ -267,6 +267,11 @@ class Federation:
 
     # -- commits and Gateways ----------------------------------------------------------------------------
 
+    def renew_connections(self, delay: float) -> None:
+        """Make the Envoys of peers renew their connections to all our services, after *delay* seconds."""
+        if self._connections is not None:
+            self._connections.exports.renew_all(delay)
+
     def committed(self, commit: Commit) -> None:
         """Send the exports of a commit to peers, and apply the links that the commit changed."""
         info = commit.info
@@ -497,7 +502,7 @@ class _Connections:
             self.authorizer.set_importers(importers)
             self.service.authorize_again(lambda _cluster, _identity: True)
         if commit.exports or commit.renewals:
-            self.exports.put(commit.exports, commit.renewals)
+            self.exports.put(commit.exports, [(name, 0) for name in commit.renewals])
         if commit.flat_exports:
             self.service.commit_workloads(commit.flat_exports, same_segment=False)
         if commit.segment_flat_exports:

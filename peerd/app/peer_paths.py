@@ -8,7 +8,7 @@ from peerd.app.parts import Parts
 from peerd.derive.commit import Commit
 from peerd.model.changes import Change, ProbeChange
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.routing import Affected, Probed, Reason
+from peerd.model.routing import Affected, PathQuality, Probed, Reason
 from peerd.model.trust_domains import Refusal
 from peerd.observe.page.verdicts import Paths
 from peerd.peering.targets import resolve_host, resolver_of_announced
@@ -29,6 +29,7 @@ class PeerPaths:
         probe_failover: whether the results decide where calls go. If not, no workload is probed.
         emit: gives changes to derivation.
         changed: receives the key of an istio-remote Gateway whenever `facts(key)` may have a new result.
+        silenced: is told when open connections to a peer have died, as in `Prober`.
     """
 
     def __init__(
@@ -41,6 +42,7 @@ class PeerPaths:
         probe_failover: bool,
         emit: Callable[[Sequence[Change]], None],
         changed: Callable[[ObjectKey], None],
+        silenced: Callable[[ObjectKey, float], None] | None = None,
     ) -> None:
         self._parts = parts
         self._table = federation.table
@@ -59,6 +61,8 @@ class PeerPaths:
             resolve=resolve,
             resolve_announced=resolver_of_announced(resolve, owner),
             changed=self._probed,
+            measures_loss=True,
+            silenced=silenced,
         )
         self.agreement = ReplicaAgreement(self._prober, replica)
         federation.follow_probes(lambda key: self._prober.results(key).carries_calls)
@@ -101,6 +105,10 @@ class PeerPaths:
                 Path.RENEWING if refusal.reason is Reason.RENEWING else Path.UNTRUSTED, str(refusal)
             )
         return with_affected(facts, self.affected.get(key, Affected()))
+
+    def quality(self, key: ObjectKey) -> PathQuality | None:
+        """Return the round trip and the loss on the way to a peer's gateway, if they are known."""
+        return self._prober.results(key).quality()
 
     def of(self, key: ObjectKey) -> Paths:
         return Paths(self._network, {key: self.facts(key).path}, self.affected)

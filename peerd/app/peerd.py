@@ -70,6 +70,7 @@ class Peerd(Components):
         self._run(self.pipeline.run())
         if self.config.mode.has_mirrors:
             self._run(self._rollouts.run())
+            self._run(self._dead_connections.run())
         self._follow_objects()
         self._run(self._source.run(self.objects))
         self._run(self.identity.follow_ca(self._trust.ca_changed))

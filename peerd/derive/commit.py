@@ -47,9 +47,9 @@ class Commit(Record, frozen=True):
 
     # Summaries of our global services, by resource name.
     exports: tuple[tuple[str, FederatedService | None], ...] = ()
-    # The services whose callers must renew their connections, and the seconds to wait first.
+    # The services whose callers must renew their connections.
     # These are events, so no later commit removes them.
-    renewals: tuple[tuple[str, float], ...] = ()
+    renewals: tuple[str, ...] = ()
     # Our endpoints of global services, by uid. They are sent to peers on our own network (decision D31).
     flat_exports: tuple[tuple[str, Workload | None], ...] = ()
     # The same for peers in our own segment. It also has the endpoints of services with scope `segment`.
@@ -108,6 +108,10 @@ class Commit(Record, frozen=True):
     mirrored: tuple[tuple[MirrorKey, Mirrored | None], ...] = ()
     # By the key of the mirrored Service.
     mirror_uses: tuple[tuple[MirrorKey, MirrorUse | None], ...] = ()
+    # For each `Spread` whose endpoints Envoys have: the link that they connect to, or OWN_GATEWAY.
+    envoy_pools: tuple[tuple[tuple[str, str], str | None], ...] = ()
+    # Whether each ready or terminating Pod of our gateways terminates.
+    gateway_replicas: tuple[tuple[str, bool | None], ...] = ()
 
     # -- for our east-west gateways ----------------------------------------------------------------------
 

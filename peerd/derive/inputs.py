@@ -49,6 +49,7 @@ from peerd.model.changes import (
     ProbeChange,
     RefusedWeightsChange,
     RenewalChange,
+    RenewedPartsChange,
     RolloutChange,
     TakeoverChange,
     TrustChange,
@@ -122,6 +123,7 @@ class Inputs:
         self.views: Input[str, PeerView] = engine.input("peer views")
         self.histories: Input[str, GatewayHistory] = engine.input("histories of peers' gateways")
         self.probes: Input[str, Probed] = engine.input("results of probes")
+        self.renewed_parts: Input[tuple[str, str], int] = engine.input("renewals of dead connections")
         self.failed_hosts: Input[str, bool] = engine.input("hosts that our gateways failed to reach")
         self.reads_gateways: Input[str, bool] = engine.input("whether all gateway Pods are read")
         self.imports: Input[tuple[str, str], FederatedService] = engine.input("imports")
@@ -196,6 +198,7 @@ class Inputs:
         | MirrorSyncChange
         | PortOverrideChange
         | RenewalChange
+        | RenewedPartsChange
         | WrittenWeightChange
         | RefusedWeightsChange
         | RolloutChange,
@@ -210,6 +213,8 @@ class Inputs:
             yield self.refused_weights, change.service, change if change.reason else None
         elif isinstance(change, RenewalChange):
             yield self.renewed, change.pin, change.issuers
+        elif isinstance(change, RenewedPartsChange):
+            yield self.renewed_parts, change.key, change.parts or None
         elif isinstance(change, RolloutChange):
             yield self.rollouts, change.key, change.rollout
         elif isinstance(change, PeerChange):

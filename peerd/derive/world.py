@@ -38,6 +38,7 @@ from peerd.derive.exports.departures import Departures
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.export_bypasses import ExportBypasses
 from peerd.derive.exports.flat_exports import FlatExports
+from peerd.derive.exports.gateway_replicas import gateway_replicas
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.obstacles import Obstacles
 from peerd.derive.exports.own_peer_info import OwnPeerInfo
@@ -328,6 +329,8 @@ class World:
         self._commit_as("mirrors", mirrors.networks.mirrors)
         self._commit_as("mirrored", *mirrors.tables)
         self._commit_as("mirror_uses", mirrors.uses)
+        self._commit_as("envoy_pools", mirrors.envoy_pools)
+        self._commit_as("gateway_replicas", gateway_replicas(engine, given))
         routes = engine.derive("unusual routes by name", assignments, lambda _c, _k, to: to.routes or None)
         backends = Backends(engine, given, tables.routing, assignments, self._serve_subsets(given, subsets))
         status = NameStatus(engine, given, tables, obstacles, routes, backends=backends.table)

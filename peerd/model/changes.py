@@ -69,6 +69,13 @@ class ProbeChange(Record, frozen=True):
     probed: Probed | None
 
 
+class RenewedPartsChange(Record, frozen=True):
+    """A step by which our Envoys renew connections that may be dead. The key is from `Commit.envoy_pools`."""
+
+    key: tuple[str, str]
+    parts: int
+
+
 class FailedTunnelsChange(Record, frozen=True):
     """News about the tunnels that our own gateways could not open."""
 
@@ -157,6 +164,7 @@ Change = (
     | PeerChange
     | GatewayHistoryChange
     | ProbeChange
+    | RenewedPartsChange
     | FailedTunnelsChange
     | AllocationChange
     | TakeoverChange

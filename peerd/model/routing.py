@@ -15,22 +15,37 @@ DATA_PLANE = "gloo.solo.io/PeerDataPlaneProgrammed"
 WORKLOADS_UNREACHABLE = "WorkloadsUnreachable"
 """Its reason if the gateway answers, and nothing behind it does."""
 
+LOSSY = "Lossy"
+"""Its reason if the gateway answers, and many packets are lost on the way."""
+
+OWN_GATEWAY = "local"
+"""Stands in place of a link's key for connections that Envoys open to this cluster's gateway."""
+
 
 class Health(IntEnum):
     """The state of a path to a peer. Lower is better."""
 
     GOOD = 0  # it answers, or nothing is known against it
     RECOVERING = 1  # it answers again, but not for long enough
-    STALE = 2  # no probe judges it, and the peer's control plane is silent
-    PAST_WAYPOINT = 3  # its waypoint is down, and only ours has a grant to reach its Pods
-    FAILING = 4
-    NO_ADDRESS = 5
+    LOSSY = 2  # it answers, but has lost many packets within the last minute
+    STALE = 3  # no probe judges it, and the peer's control plane is silent
+    PAST_WAYPOINT = 4  # its waypoint is down, and only ours has a grant to reach its Pods
+    FAILING = 5
+    NO_ADDRESS = 6
+
+
+class PathQuality(Record, frozen=True):
+    """The measured figures of a path. They change all the time, so derivation and status never get them."""
+
+    round_trip: float  # seconds
+    loss: float  # the share of round trips that lose a packet in either direction, from 0 to 1
 
 
 class ProbedLink(Record, frozen=True):
     """What probes must know about a link, beside its addresses."""
 
     was_silent: bool = False  # its status says that no workload behind the gateway answers
+    was_lossy: bool = False  # or that the path to the gateway is lossy
     names_suspects: bool = False  # the peer tells us which services its gateways fail to reach
     # Only for a peer on our own network:
     needs_gateway: bool = False  # some of its endpoints are reached through its gateway
@@ -84,6 +99,7 @@ class Reason(StrEnum):
     DRAINED = "drained"  # fully or in part
     NO_ENDPOINTS = "no-endpoints"
     RECOVERING = "recovering"
+    LOSSY = "lossy"
     STALE = "stale"
     UNREACHABLE = "unreachable"
     WORKLOADS_UNREACHABLE = "workloads-unreachable"
@@ -128,6 +144,7 @@ _TEXTS = {
     Reason.DRAINED: "is drained",
     Reason.NO_ENDPOINTS: "has no ready endpoint",
     Reason.RECOVERING: "answers again, but is not stable yet",
+    Reason.LOSSY: "has a path that loses packets",
     Reason.STALE: "sends no heartbeats",
     Reason.UNREACHABLE: "does not answer probes",
     Reason.WORKLOADS_UNREACHABLE: "has no Pod behind its gateway that answers for this service",
@@ -155,6 +172,9 @@ _TEXTS = {
     Reason.FEW_READY: "has fewer ready Pods than min-ready",
 }
 WORKLOADS_FIX = "check the Pods and ztunnels of {cluster}, and that its gateway may reach their port 15008"
+LOSS_FIX = (
+    "check the routes, VPNs and firewalls to {cluster}, its load balancer, and the nodes of its gateway"
+)
 SCOPE_RULE_FIX = (
     "ask the platform team to add a rule to meshConfig.serviceScopeConfigs, with the scope GLOBAL for the"
     " Services that have the label istio.io/global=true"
@@ -171,6 +191,7 @@ FAULT_FIXES = {
     Reason.NO_SCOPE_RULE: SCOPE_RULE_FIX,
     Reason.PARTLY_ROUTED: "start Pods for the Service in {cluster}, and for each backend of its routes",
     Reason.RECOVERING: "wait a minute",
+    Reason.LOSSY: LOSS_FIX,
     **dict.fromkeys((Reason.WAYPOINT_DOWN, Reason.PAST_WAYPOINT), "repair the waypoint of the Service"),
     **dict.fromkeys(sorted(REFUSALS), "`peerd check --only trust` says what the link to {cluster} needs"),
 }
@@ -240,6 +261,8 @@ class Route(Record, frozen=True):
     def effect(self) -> Effect:
         if self.last:
             return Effect.FAILING if self.reason in _BROKEN else Effect.NONE
+        if self.reason is Reason.LOSSY:
+            return Effect.NONE if self.share else Effect.MOVED
         return Effect.MOVED if self.reason in _AVOIDED else Effect.NONE
 
 

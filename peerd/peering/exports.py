@@ -230,6 +230,9 @@ class ExportAnnouncer:
             self._renewals.begin(renewals, now)
             self._send(urgent)
 
+    def renew_all(self, delay: float) -> None:
+        self.put((), [(name, delay) for name in self._renewals.http_services()])
+
     def close(self) -> None:
         self._closed = True
         self._stop_timer()

@@ -1,7 +1,7 @@
 """What probes need from the network. handshakes.py has the real implementation."""
 
 from collections.abc import Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 
 class ProbeError(Exception):
@@ -12,8 +12,16 @@ class GatewayError(Exception):
     """A connection to a gateway has failed or ended. That says nothing about the workloads behind it."""
 
 
+class SynCount(NamedTuple):
+    """What became of some TCP connections that began at the same moment."""
+
+    sent: int
+    lost: int  # so many lost their first SYN, or its answer
+    round_trip: float | None  # the shortest, in seconds; None if none was accepted
+
+
 class GatewayConnection(Protocol):
-    """A connection to a gateway. Call `handshake` exactly once."""
+    """A connection to a gateway. Call either `handshake` exactly once, or `ping` and at last `close`."""
 
     @property
     def is_new(self) -> bool:
@@ -21,6 +29,12 @@ class GatewayConnection(Protocol):
 
     async def handshake(self, authority: str) -> tuple[str, ...]:
         """Return the URI SANs of a workload of `host:port`. Raises ProbeError or GatewayError."""
+
+    async def ping(self) -> bool:
+        """Return True when the gateway answers an HTTP/2 ping, or False when the connection ends."""
+
+    def close(self) -> None:
+        """Drop the connection."""
 
 
 class Probe(Protocol):
@@ -34,6 +48,9 @@ class Probe(Protocol):
 
     async def knock(self, ip: str, port: int) -> None:
         """Return when TCP has any answer, even a refusal, or at once if that cannot be seen."""
+
+    async def count_syns(self, ip: str, port: int, connections: int) -> SynCount:
+        """Open bare TCP connections, never through the local hop, and count them after a second."""
 
     async def enter(self, ip: str, port: int, identity: str, *, new: bool) -> GatewayConnection:
         """Connect to a gateway. Without *new*, an earlier connection will do. Raises GatewayError."""

@@ -27,13 +27,13 @@ class Checks:
 
     @property
     def answers(self) -> bool:
-        return self.health in {Health.GOOD, Health.RECOVERING}
+        return self.health in {Health.GOOD, Health.RECOVERING, Health.LOSSY}
 
     def forgive(self) -> None:
         """Let the next answer count at once."""
         self._relapses = 0
 
-    def note(self, failure: str, now: float, *, is_pooled: bool = False) -> None:
+    def note(self, failure: str, now: float, *, is_pooled: bool = False, is_lossy: bool = False) -> None:
         """Record the result of a check. *failure* is empty if there was an answer.
 
         *is_pooled* says that proxies keep connections on this path, which a silence leaves hanging.
@@ -44,9 +44,13 @@ class Checks:
         if not failure and is_pooled and now < self._stalled_until(returned_at):
             failure = STALLED
         if failure:
-            if health is Health.GOOD:
+            if health in {Health.GOOD, Health.LOSSY}:
                 self._relapses = self._relapses + 1 if now - self.since < FORGIVEN_SECONDS else 1
             health = Health.FAILING
+        elif is_lossy:
+            health = Health.LOSSY
+        elif health is Health.LOSSY:
+            health = Health.GOOD  # it has already waited
         elif not self._relapses:
             health = Health.GOOD  # it has never failed after it answered, so it need not wait
         elif health is Health.FAILING:

@@ -6,11 +6,11 @@ refuses only new ones. A TCP connection alone would not notice a load balancer w
 
 import asyncio
 import os
-import socket
 import ssl
 from contextlib import suppress
 
-from peerd.probes.base import GatewayConnection, Probe, ProbeError, identity_problem
+from peerd.probes.base import GatewayConnection, Probe, ProbeError, SynCount, identity_problem
+from peerd.probes.syn_counts import count_syns, socket_for
 from peerd.probes.tunnels import Pool, greet_workload
 from peerd.transport.dial import DialError, connect, greet
 from peerd.transport.relay import Relay
@@ -50,7 +50,7 @@ class TlsProbe:
         loop = asyncio.get_running_loop()
         try:
             relayed = None if self._relay is None else await self._relay.open(ip, port)
-            with relayed or _socket_for(ip) as connection:
+            with relayed or socket_for(ip) as connection:
                 if relayed is None:
                     await loop.sock_connect(connection, (ip, port))
                 await loop.sock_sendall(connection, self._hello)
@@ -60,16 +60,13 @@ class TlsProbe:
         if answer != _HANDSHAKE_RECORD:
             raise ProbeError("it accepts connections, but does not answer a TLS handshake")
 
+    async def count_syns(self, ip: str, port: int, connections: int) -> SynCount:
+        return await count_syns(ip, port, connections)
+
     async def knock(self, ip: str, port: int) -> None:
         if self._relay is None or not self._relay.is_for(ip):
-            with suppress(OSError), _socket_for(ip) as connection:
+            with suppress(OSError), socket_for(ip) as connection:
                 await asyncio.get_running_loop().sock_connect(connection, (ip, port))
-
-
-def _socket_for(ip: str) -> socket.socket:
-    connection = socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET)
-    connection.setblocking(False)
-    return connection
 
 
 def _client_hello(source: TlsSource) -> bytes:

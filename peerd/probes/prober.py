@@ -22,9 +22,12 @@ from peerd.peering.targets import Resolve
 from peerd.probes.base import Probe
 from peerd.probes.checks import Checks
 from peerd.probes.handshakes import find_failure
+from peerd.probes.held_connections import HeldConnections
+from peerd.probes.loss import GatewayChecks, LossMeter
 from peerd.probes.pace import DirectChecks, Rate, Tasks, check, check_or_knock
 from peerd.probes.results import Address, LinkResults
 from peerd.probes.workloads import WorkloadProber
+from peerd.transport.tasks import first_of
 
 log = structlog.get_logger("peerd.probe")
 
@@ -43,6 +46,9 @@ class Prober:
         resolve: looks up a host name in a link.
         resolve_announced: does so for an address from a peer, and refuses addresses of our own cluster.
         changed: called with the key of an istio-remote Gateway when its `results` may have changed.
+        measures_loss: whether paths can be lossy. Those inside our own cluster are not measured.
+        silenced: called with such a key and the time at which its open connections fell silent. Without it,
+            no connection is held.
     """
 
     def __init__(
@@ -52,7 +58,11 @@ class Prober:
         resolve: Resolve,
         resolve_announced: Resolve,
         changed: Callable[[ObjectKey], None],
+        measures_loss: bool = False,
+        silenced: Callable[[ObjectKey, float], None] | None = None,
     ) -> None:
+        self._meter = LossMeter(clock) if measures_loss else None
+        self._held, self._silenced = HeldConnections(clock), silenced
         self._clock = clock
         self._resolve = resolve
         self._resolve_announced = resolve_announced
@@ -147,8 +157,8 @@ class Prober:
             self._tasks.stop(*[address.records.pop(ip) for ip in before[1] if ip not in ips])
             for ip in ips:
                 if ip not in address.records:
-                    checks = address.records[ip] = Checks()
-                    self._tasks.start(checks, partial(self._check_gateway, key, address, ip))
+                    checks = address.records[ip] = GatewayChecks()
+                    self._tasks.start(checks, partial(self._follow_ip, key, address, ip))
             if (address.unresolved, list(address.records)) != before:
                 self._changed(key)
             if address.records and not is_name:
@@ -156,15 +166,31 @@ class Prober:
             await asyncio.sleep(LOOKUP_SECONDS)
             await self._lookups.turn()
 
-    async def _check_gateway(self, key: ObjectKey, address: Address, ip: str) -> None:
-        link, checks, port = self._links[key], address.records[ip], address.gateway.address.hbone_mtls_port
+    async def _follow_ip(self, key: ObjectKey, address: Address, ip: str) -> None:
+        checks, port = address.records[ip], address.gateway.address.hbone_mtls_port
+        if self._links[key].known.was_lossy:  # otherwise each restart of peerd would bring the calls back
+            checks.loss.mark_lossy(self._clock.monotonic())
+        tasks = [asyncio.create_task(self._check_gateway(key, address, ip, checks))]
+        if self._meter:
+            measuring = self._meter.follow(checks.loss, partial(self._probe.count_syns, ip, port))
+            tasks.append(asyncio.create_task(measuring))
+        if self._silenced:
+            enter = partial(self._probe.enter, ip, port, str(address.gateway.identity), new=True)
+            tasks.append(asyncio.create_task(self._held.follow(enter, checks, partial(self._silenced, key))))
+        await first_of(tasks)
+
+    async def _check_gateway(self, key: ObjectKey, address: Address, ip: str, checks: GatewayChecks) -> None:
+        link, port = self.results(key), address.gateway.address.hbone_mtls_port
         identity = str(address.gateway.identity)
 
         async def ask(*, in_part: bool) -> str:
             attempt = partial(find_failure, self._probe, ip, port, None if in_part else identity)
-            if checks.health is Health.GOOD:
-                return await check_or_knock(attempt, _WAITS, partial(self._probe.knock, ip, port))
-            return await check(attempt, _WAITS if checks.health is None else [sum(_WAITS)])
+            with checks.loss.timing_a_check():
+                if checks.health is Health.GOOD:
+                    return await check_or_knock(attempt, _WAITS, partial(self._probe.knock, ip, port))
+                return await check(
+                    attempt, _WAITS if checks.health in {None, Health.LOSSY} else [sum(_WAITS)]
+                )
 
         def note(failure: str, began: float) -> None:
             before = checks.health, checks.failure, address.replaced

@@ -6,12 +6,14 @@ from peerd.derive.imports.health import address_text
 from peerd.model.address import Workload, parse_ip
 from peerd.model.federation import Answers, HostPort, NetworkGateway
 from peerd.model.gateway_history import host_port
-from peerd.model.routing import Health, Probed, ProbedAddress, ProbedLink
+from peerd.model.routing import Health, PathQuality, Probed, ProbedAddress, ProbedLink
 from peerd.probes.checks import Checks
+from peerd.probes.loss import GatewayChecks
 from peerd.probes.services import Group, Kind, Target
 from peerd.publish.gateway_conditions import Path, PathFacts
 
 _NAMED = 5  # the maximum number of failures in a message
+_ANSWERING = {Health.GOOD: Path.REACHED, Health.RECOVERING: Path.RECOVERING, Health.LOSSY: Path.LOSSY}
 
 
 class Address:
@@ -19,7 +21,7 @@ class Address:
 
     def __init__(self, gateway: NetworkGateway) -> None:
         self.gateway = gateway
-        self.records: dict[str, Checks] = {}
+        self.records: dict[str, GatewayChecks] = {}
         self.unresolved = ""  # why the last look-up failed; the IP addresses of the one before it stay
         self.replaced = False  # it failed while another address of the same gateway answered
         self.is_confirmed = False  # it is not good here, but at another replica
@@ -57,8 +59,8 @@ class Address:
         if self.unresolved:
             yield f"{text}: {self.unresolved}"
         for ip, each in sorted(self.records.items()):
-            if each.failure:
-                yield f"{text}{'' if ip == self.gateway.value else f' ({ip})'}: {each.failure}"
+            if failure := "many packets are lost" if each.health is Health.LOSSY else each.failure:
+                yield f"{text}{'' if ip == self.gateway.value else f' ({ip})'}: {failure}"
 
 
 class LinkResults:
@@ -88,6 +90,21 @@ class LinkResults:
             return has_gateway
         return any(health is not Health.FAILING and (kind.is_direct or has_gateway) for kind, health in known)
 
+    @property
+    def loses_packets(self) -> bool:
+        """Whether packet loss on the way to the gateway may explain that a workload does not answer."""
+        return any(checks.loss.is_losing for checks in self._in_use())
+
+    def quality(self) -> PathQuality | None:
+        """Return the figures of the worst IP address among those that get the calls, if it is measured."""
+        measured = (checks.loss.quality for checks in self._in_use())
+        return max(filter(None, measured), key=lambda to: (to.loss, to.round_trip), default=None)
+
+    def _in_use(self) -> list[GatewayChecks]:
+        every = [checks for to in self._sorted() if not to.gateway.spare for checks in to.records.values()]
+        best = _best_of([checks.health for checks in every])
+        return [checks for checks in every if checks.health is best]
+
     def missed(self) -> Iterator[tuple[str, Health]]:
         """Yield the paths that are not good by our own probes. A group stands for all its services."""
         yield from ((text, to.health) for text, to in self.addresses.items() if to.health)
@@ -99,7 +116,8 @@ class LinkResults:
     def checks_of(self, path: str) -> Checks | None:
         """Return our own checks of a path. For a host name, return those of an IP address that is good."""
         if address := self.addresses.get(path):
-            return next((checks for checks in address.records.values() if checks.health is Health.GOOD), None)
+            clean = (checks for checks in address.records.values() if not checks.loss.is_losing)
+            return next((checks for checks in clean if checks.health is Health.GOOD), None)
         if target := self.targets.get(path):
             return None if target.kind is None or self.groups[target.kind].checks.health else target.checks
         return next((group.checks for kind, group in self.groups.items() if kind.name == path), None)
@@ -128,10 +146,12 @@ class LinkResults:
             if checks.answers and not address.gateway.spare
         ]
 
-    def note(self, address: Address, record: Checks, failure: str, *, began: float, now: float) -> None:
+    def note(
+        self, address: Address, record: GatewayChecks, failure: str, *, began: float, now: float
+    ) -> None:
         """Record a check of one of the gateway's IP addresses."""
         was_failing = address.health is Health.FAILING
-        record.note(failure, now, is_pooled=True)
+        record.note_check(failure, now)
         if address.health is Health.GOOD:
             address.replaced = False
         elif failure and was_failing:
@@ -169,9 +189,10 @@ class LinkResults:
 
     def gateway_facts(self) -> PathFacts:
         facts, groups = self._address_facts(), self._groups(direct=False)
-        if facts.path not in {Path.REACHED, Path.RECOVERING}:
+        if facts.path not in _ANSWERING.values():
             return facts
-        paths = {Health.FAILING: Path.WORKLOADS_UNREACHABLE, Health.RECOVERING: Path.RECOVERING}
+        recovering = Path.RECOVERING if facts.path is Path.REACHED else facts.path
+        paths = {Health.FAILING: Path.WORKLOADS_UNREACHABLE, Health.RECOVERING: recovering}
         path = paths.get(self._best(groups) or Health.GOOD, facts.path)
         return PathFacts(path, "; ".join([facts.message, *self._failures(groups)]))
 
@@ -237,9 +258,9 @@ class LinkResults:
         reached = [each for each in addresses if each.answers or each.is_confirmed]
         if reached:
             texts = ", ".join(address_text(each.gateway) for each in reached)
-            is_stable = any(each.agreed_health is Health.GOOD for each in reached)
+            best = min(each.agreed_health or Health.GOOD for each in reached)
             message = "; ".join([f"{texts} answers as {reached[0].gateway.identity}", *failures])
-            return PathFacts(Path.REACHED if is_stable else Path.RECOVERING, message)
+            return PathFacts(_ANSWERING[best], message)
         if any(each.health is None for each in addresses):
             return PathFacts(Path.PROBING, "not probed yet")
         return PathFacts(Path.UNREACHABLE, "; ".join(failures))

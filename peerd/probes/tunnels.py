@@ -120,16 +120,26 @@ class Connection:
                 self.close()
         return tls.uris
 
+    async def ping(self) -> bool:
+        try:
+            await self._begin_probe()
+            return await self._http.ping()
+        except (HboneError, H2Error, OSError):
+            return False
+
     def close(self) -> None:
         self._http.abort()
 
-    async def _open(self, authority: str) -> Tunnel:
+    async def _begin_probe(self) -> None:
         if self.is_new:
             await self._http.begin()
+        self._opened, self._frames.count = self._opened + 1, 0
+
+    async def _open(self, authority: str) -> Tunnel:
+        await self._begin_probe()
         # End an older tunnel if the workload has not. A reset of the last one could overtake its last bytes.
         if len(self._recent) > _UNFINISHED:
             self._recent.popleft().abort()
-        self._opened, self._frames.count = self._opened + 1, 0
         self._recent.append(await self._http.connect(authority, {"user-agent": "peerd-probe"}))
         return self._recent[-1]
 

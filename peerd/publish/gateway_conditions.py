@@ -15,7 +15,7 @@ from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
 from peerd.model.problems.links import PeerProblem
 from peerd.model.problems.paths import PathProblem
 from peerd.model.record import Record
-from peerd.model.routing import WORKLOADS_UNREACHABLE, Affected
+from peerd.model.routing import LOSSY, WORKLOADS_UNREACHABLE, Affected
 from peerd.peering.core.session import PeerState
 from peerd.publish.conditions import (
     ACCEPTED,
@@ -47,6 +47,7 @@ class Path(Enum):
     PROBING = ("Probing", "Unknown")  # no probe has ended yet
     REACHED = ("Reached", "True")  # a gateway with the expected identity answers on port 15008
     RECOVERING = ("Recovering", "True")  # it answers again, but is not stable yet
+    LOSSY = (LOSSY, "False")  # it answers, but many packets are lost
     UNREACHABLE = ("Unreachable", "False")  # no gateway (on our network: no Pod) answers with its identity
     WORKLOADS_UNREACHABLE = (WORKLOADS_UNREACHABLE, "False")  # the gateway answers, but nothing behind it
     GATEWAY_NEEDED = ("GatewayNeeded", "False")  # on our network, some endpoints need a gateway that fails
@@ -64,6 +65,7 @@ class PathFacts(Record, frozen=True):
 _PATH_PROBLEMS = {
     Path.UNKNOWN: PathProblem.PeerGatewayUnknown,
     Path.RECOVERING: PathProblem.PeerRecovering,
+    Path.LOSSY: PathProblem.PeerPathIsLossy,
     Path.UNREACHABLE: PathProblem.PeerFailsProbes,
     Path.WORKLOADS_UNREACHABLE: PathProblem.PeerPodsSilent,
     Path.GATEWAY_NEEDED: PathProblem.PeerGatewayNeeded,

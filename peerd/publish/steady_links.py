@@ -14,7 +14,13 @@ _MESSAGE_SECONDS = 60.0
 _START_SECONDS = 15.0
 _UNSTABLE = frozenset(
     path.value[0]
-    for path in (Path.UNREACHABLE, Path.WORKLOADS_UNREACHABLE, Path.GATEWAY_NEEDED, Path.RECOVERING)
+    for path in (
+        Path.UNREACHABLE,
+        Path.WORKLOADS_UNREACHABLE,
+        Path.GATEWAY_NEEDED,
+        Path.RECOVERING,
+        Path.LOSSY,
+    )
 )
 
 

@@ -53,6 +53,7 @@ class Http2:
         self._tasks: set[asyncio.Task[None]] = set()
         self._ended = ""
         self._room = asyncio.Event()
+        self._pong = asyncio.Event()
         self._state.initiate_connection()
         self._runner: asyncio.Task[None] | None = None
 
@@ -89,6 +90,15 @@ class Http2:
             tunnel.abort()
             raise RefusedError(self._name, authority, status, reason)
         return tunnel
+
+    async def ping(self) -> bool:
+        """Return True when the far end answers a PING, or False if it is leaving."""
+        if not self._ended:
+            self._pong.clear()
+            self._state.ping(bytes(8))
+            await self.flush()
+            await self._pong.wait()
+        return not self._ended
 
     async def answer(self, stream: int, status: int) -> None:
         self._state.send_headers(stream, [(":status", str(status))], end_stream=status != 200)
@@ -180,7 +190,10 @@ class Http2:
                 self._tunnels.pop(tunnel.stream).finish(f"reset: {name}")
             case h2.events.WindowUpdated() | h2.events.RemoteSettingsChanged():
                 self._room.set()
+            case h2.events.PingAckReceived():
+                self._pong.set()
             case h2.events.ConnectionTerminated():
+                self._pong.set()
                 self._ended = self._ended or "sent away by GOAWAY"
                 if self._state.config.client_side:
                     for stream in [each for each in self._tunnels if each > (event.last_stream_id or 0)]:
@@ -189,6 +202,7 @@ class Http2:
     def _finish(self, reason: str) -> None:
         self._ended = self._ended or reason
         self._room.set()
+        self._pong.set()
         for tunnel in self._tunnels.values():
             tunnel.finish(self._ended)
         self._tunnels.clear()

@@ -66,7 +66,11 @@ class Caller:
     def calls(self, start=-math.inf):
         """Return the calls that have ended. Once the caller has stopped, these are all calls."""
         first = bisect_left(self._program.lines, start, key=lambda line: self._program.our_time(line["now"]))
-        ours = (line for line in self._program.lines[first:] if line.get("stream") == self._stream)
+        ours = (
+            line
+            for line in self._program.lines[first:]
+            if self._stream is None or line.get("stream") == self._stream
+        )
         lines = sorted(ours, key=lambda line: line["began"])
         calls = (
             Call(

@@ -1,6 +1,7 @@
 """Faults. A Pod in the cluster makes each one, and repairs it at a deadline or when the test is gone."""
 
 import math
+import random
 import time
 from collections import defaultdict
 from contextlib import ExitStack, contextmanager
@@ -37,11 +38,10 @@ def cut_off(cluster, verdict, others, callers=()):
 
     The Pods *callers* of that cluster cannot call the others either.
     """
-    plan = []
-    for pod in _gateway_pods(cluster):
-        ports = {port["name"]: port["containerPort"] for port in pod["spec"]["containers"][0]["ports"]}
-        outer = [ports[name] for name in ("hbone", "peers", "sidecars") if name in ports]
-        plan.append((pod, [rule for port in outer for rule in _closed(port, verdict)]))
+    plan = [
+        (pod, [rule for port in _outer_ports(pod) for rule in _closed(port, verdict)])
+        for pod in _gateway_pods(cluster)
+    ]
     rules = _no_way_out(cluster, others, verdict)
     plan += [(pod, rules) for pod in (*cluster.pods(cluster.peerd()), *callers)]
     return _firewall(cluster, plan)
@@ -105,6 +105,51 @@ def far_away(cluster, *, delay, loss, seconds):
     held = f"OUTPUT --protocol tcp --sport {_HBONE} --jump NFQUEUE --queue-bypass"
     lost = _closed(_HBONE, f"--match statistic --mode random --probability {loss} {VANISH}")
     return _firewall(cluster, [(pod, [held, *lost]) for pod in _gateway_pods(cluster)], seconds, delay)
+
+
+def lossy(cluster, *, share, seconds=300):
+    """Lose a *share* of the packets to and from the gateway of *cluster*."""
+    verdict = f"--match statistic --mode random --probability {share} {VANISH}"
+    return _at_outer_ports(cluster, lambda port: _closed(port, verdict), seconds)
+
+
+def half_of_the_connections_lost(cluster, *, seconds=300):
+    """Drop connections into *cluster* by a bit of their source port, as a broken route of two does (IPv4)."""
+    half = f'--match u32 --u32 "0>>22&0x3C@0>>17&0x1=0" {VANISH}'
+    return _at_outer_ports(cluster, lambda port: [f"INPUT --protocol tcp --dport {port} {half}"], seconds)
+
+
+def forgetful_firewall(cluster):
+    """Drop the packets of the connections into *cluster* that are open now. New ones work."""
+    return _at_outer_ports(cluster, lambda port: _forgotten(port, "INPUT", "OUTPUT"))
+
+
+def own_connections_forgotten(cluster, pods):
+    """Do that only for the tunnels that *pods* have opened."""
+    return _firewall(cluster, [(pod, _forgotten(_HBONE, "OUTPUT", "INPUT")) for pod in pods])
+
+
+def _forgotten(port, there, back):
+    """Return rules for the chains of both directions. The last rule is inserted in front of the others."""
+    mark = random.randrange(1, 2**15) << 16  # Istio's marks have the lower bits
+    old = f"--match connmark ! --mark {mark} {VANISH}"
+    return [
+        f"{back} --protocol tcp --sport {port} {old}",
+        f"{there} --protocol tcp --dport {port} {old}",
+        f"{there} --protocol tcp --dport {port} --syn --jump CONNMARK --set-mark {mark}",
+    ]
+
+
+def _at_outer_ports(cluster, rules, seconds=300):
+    plan = [
+        (pod, [rule for port in _outer_ports(pod) for rule in rules(port)]) for pod in _gateway_pods(cluster)
+    ]
+    return _firewall(cluster, plan, seconds)
+
+
+def _outer_ports(gateway_pod):
+    ports = gateway_pod["spec"]["containers"][0]["ports"]
+    return [port["containerPort"] for port in ports if port["name"] in {"hbone", "peers", "sidecars"}]
 
 
 def _gateway_pods(cluster):

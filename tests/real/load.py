@@ -101,6 +101,10 @@ class Load(Caller):
         super().__init__(program, races=None)
         self._seconds = seconds
 
+    def of(self, way):
+        """Return a view of the requests of one `Way`."""
+        return Caller(self._program, races=None, stream=list(way))
+
     def send(self, ways, rate):
         self._program.order(self._seconds, ways=ways, rate=rate)
 

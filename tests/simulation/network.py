@@ -8,7 +8,7 @@ TLS. Each host shows the certificate that the CA of its cluster would have issue
 import asyncio
 from collections import Counter
 
-from peerd.probes.base import GatewayError, ProbeError
+from peerd.probes.base import GatewayError, ProbeError, SynCount
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.relay import Relay
 from tests.simulation.loop import NEUTRAL, context_of
@@ -154,6 +154,11 @@ class Host:
         is_lost = self.fabric.fault(self.name, ip) == "vanish"
         await asyncio.sleep(_SYN_SECONDS if is_lost else self.fabric.handshake_seconds(ip, _FLIGHTS[:2]))
 
+    async def count_syns(self, ip, _port, connections):
+        is_lost = self.fabric.fault(self.name, ip) == "vanish"
+        await asyncio.sleep(1)
+        return SynCount(connections, connections * is_lost, None)
+
     async def enter(self, ip, port, _identity, *, new):
         connection = GatewayConnection(self, ip, port, is_new=new)
         if new:
@@ -175,6 +180,14 @@ class GatewayConnection:
             await self._host.handshake(self._ip, self._port)
         except ProbeError as error:
             raise GatewayError(str(error)) from None
+
+    async def ping(self):
+        while (fault := self._host.fabric.fault(self._host.name, self._ip)) == "vanish":  # noqa: ASYNC110
+            await asyncio.sleep(1)
+        return not fault
+
+    def close(self):
+        """The connection has no state here."""
 
     async def handshake(self, authority):
         cluster, service = self._host.fabric.cluster_at(self._ip), authority.partition(".")[0]

@@ -10,12 +10,8 @@ from collections.abc import Iterable, Iterator
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.pod_facts import PodFacts
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.federation import FederatedService
-from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS
-from peerd.model.keys import GATEWAY_NAME
-from peerd.model.kube.gateway import Gateway
 from peerd.model.pod_groups import contradicts
 from peerd.model.record import Record
 
@@ -41,23 +37,16 @@ class Departures:
             "ready workloads behind exports", given.workloads, _if_ready, _uid_by_service, wanted=wanted
         )
         self._changes = engine.output(engine.derive("backends of exports", services, self._backends))
-        self._stopping = engine.index("stopping Pods of Gateways", self._pods, _gateway_if_stopping)
-        self._gateway_changes = engine.output(
-            engine.derive_many("stopping Pods of our gateways", given.info.gateways, self._stopping_pods)
-        )
         self._last: dict[str, _Backends] = {}
 
-    def take(self) -> Iterator[tuple[str, float]]:
-        """Yield each export that needs new connections since the last call, and the seconds to wait first."""
+    def take(self) -> Iterator[str]:
+        """Yield each export that needs new connections since the last call."""
         for name, backends in self._changes.take():
             before = self._last.pop(name, None)
             if backends is not None:
                 self._last[name] = backends
                 if before is not None and self._leaves_connections(before, backends):
-                    yield name, 0
-        if any(is_stopping for _, is_stopping in self._gateway_changes.take()):
-            # Until the load balancer has noticed, new connections would reach the stopping replica again.
-            yield from ((name, DRAIN_NOTICE_SECONDS) for name in self._last)
+                    yield name
 
     def _leaves_connections(self, before: _Backends, after: _Backends) -> bool:
         """Return whether the waypoint has changed, or a running workload has left its Service or group."""
@@ -81,9 +70,6 @@ class Departures:
         uids = tuple(uid for key in services for uid in ctx.find(self._ready, key))
         return _Backends(services, uids, self._summaries.groups.by_workload(ctx, name))
 
-    def _stopping_pods(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> dict[str, bool]:
-        return {pod.name: True for gateway in gateways for pod in ctx.find(self._stopping, str(gateway.key))}
-
 
 def _if_ready(_uid: str, workload: Workload) -> Iterable[str]:
     return [entry.service for entry in workload.services] if workload.status is WorkloadStatus.HEALTHY else ()
@@ -91,8 +77,3 @@ def _if_ready(_uid: str, workload: Workload) -> Iterable[str]:
 
 def _uid_by_service(workload: Workload) -> dict[str, str]:
     return {entry.service: workload.uid for entry in workload.services}
-
-
-def _gateway_if_stopping(_uid: str, pod: PodFacts) -> Iterable[str]:
-    name = pod.terminating and dict(pod.shape.labels).get(GATEWAY_NAME)
-    return [f"{pod.shape.namespace}/{name}"] if name else ()

@@ -9,7 +9,7 @@ from peerd.model.federation import NetworkGateway
 from peerd.model.gateway_history import host_port_text
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
-from peerd.model.routing import DATA_PLANE, WORKLOADS_UNREACHABLE, Health, Probed, ProbedAddress
+from peerd.model.routing import DATA_PLANE, LOSSY, WORKLOADS_UNREACHABLE, Health, Probed, ProbedAddress
 
 
 class LinkHealth(Record, frozen=True):
@@ -29,15 +29,15 @@ def link_health(gateway: Gateway, probed: Probed | None) -> LinkHealth:
     Otherwise each restart of peerd would send calls to a dead cluster for a few seconds.
     """
     reason = next((each.reason for each in gateway.status.conditions if each.type == DATA_PLANE), "")
-    unprobed = Health.FAILING if reason == "Unreachable" else Health.GOOD
-    answers = probed is None and reason in {"Reached", "SameNetwork"}
+    failing = Health.FAILING if reason == "Unreachable" else Health.GOOD
+    answers = probed is None and reason in {"Reached", "SameNetwork", LOSSY}
     probed = probed or Probed()
     results = (probed.pods, *(each.health for each in probed.addresses))
     return LinkHealth(
         addresses=probed.addresses,
-        unprobed=unprobed,
-        pods=unprobed if probed.pods is None else probed.pods,
-        answers=answers or Health.GOOD in results or Health.RECOVERING in results,
+        unprobed=Health.LOSSY if reason == LOSSY else failing,
+        pods=failing if probed.pods is None else probed.pods,
+        answers=answers or any(each is not None and each <= Health.LOSSY for each in results),
         services=probed.services,
         was_silent=reason == WORKLOADS_UNREACHABLE,
     )

@@ -31,6 +31,7 @@ class Spread(Record, frozen=True):
     keeps_zone: bool  # a rule selects zones
     has_fallback: bool  # the gateway's plain endpoint stays, in case istiod lacks the others for a moment
     rounds_up: bool = False  # only the networks of a few sizes exist
+    only_renews: bool = False  # a rule selects some of the peer's zones, so each keeps its plain endpoint
 
     def groups(self, cluster: str, plain: str, locality: Locality, weight: int) -> list[EndpointGroup]:
         """Return one group with all endpoints of the gateway of the network *plain*, or two during a renewal.

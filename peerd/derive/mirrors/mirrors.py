@@ -115,6 +115,7 @@ class MirrorContents:
             engine.derive_many("nodes of mirrors", localities, _node),
             *objects,
         ]
+        self.envoy_pools = spreading.pools
         self.uses = engine.derive_many("uses of mirrors", mirrored_assignments, self._use)
         self.entries = engine.derive_many(
             "entries for gateways on our network", mirrored_assignments, gateway_entries

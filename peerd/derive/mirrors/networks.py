@@ -37,6 +37,8 @@ from peerd.model.problems.hop import HopProblem
 from peerd.model.record import Record
 from peerd.model.routing import Health
 
+_MAY_BE_NEEDED = Health.RECOVERING, Health.LOSSY
+
 
 def private_network(cluster: str) -> str:
     """Return the name of the Istio network that peerd makes for this peer alone: `peerd.<cluster>`."""
@@ -168,7 +170,7 @@ class MirrorNetworks:
         self._with_entries = engine.distinct(
             "any name with entries", (assignments,), lambda to: [ONLY] if to.name.has_entries else []
         )
-        self._needed = engine.distinct("recovering peers that entries need", (assignments,), _needed_peers)
+        self._needed = engine.distinct("unhealthy peers that entries need", (assignments,), _needed_peers)
         self._bridge_ports = needed_bridge_ports(engine, given)
         links = engine.derive(
             "peers of links",
@@ -245,7 +247,7 @@ class MirrorNetworks:
 
     def _is_switched_off(self, ctx: Context, cluster: str, peer: _PeerNetwork) -> bool | None:
         """Return True if the peer's `switched_network` must lose its gateway, as another is healthier."""
-        if peer.health is Health.RECOVERING and ctx.get(self._needed, cluster) is not None:
+        if peer.health in _MAY_BE_NEEDED and ctx.get(self._needed, cluster) is not None:
             return None
         if peer.uses_hop and not ctx.get(self._bypassed, ONLY):
             return None  # no entry needs the switch, which would cost istiod a full push
@@ -361,7 +363,7 @@ def _subset_addresses(
 
 
 def _needed_peers(assignment: LoadAssignment) -> Iterator[str]:
-    """Yield the recovering clusters that Envoys must still call by a global name's WorkloadEntry.
+    """Yield the recovering or lossy clusters that Envoys still call by a global name's WorkloadEntry.
 
     They get calls because the healthy clusters are too small, so their gateway must not be switched off.
     """
@@ -369,7 +371,7 @@ def _needed_peers(assignment: LoadAssignment) -> Iterator[str]:
         is_called = (
             peer.envoy.entry and peer.envoy.entry.is_selected and peer.route.is_called and not peer.route.last
         )
-        if is_called and peer.facts.imported.health is Health.RECOVERING:
+        if is_called and peer.facts.imported.health in _MAY_BE_NEEDED:
             yield peer.cluster
 
 

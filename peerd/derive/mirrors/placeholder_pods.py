@@ -86,8 +86,9 @@ class PlaceholderPods:
             if peer.envoy.passes_peer_routes:
                 called = {pods[kind]: envoy_weight}
         ports = self._common_ports() if envoy_weight else ()
-        if self._spread and ports:
-            called = self._add_spreading_pods(called, self._spread)
+        if (spread := self._spread) and ports:
+            parts = [{pod: weight} for pod, weight in called.items()] if spread.only_renews else [called]
+            called = dict(item for part in parts for item in self._add_spreading_pods(part, spread).items())
         endpoints = [
             to for pod, weight in called.items() for to in repeat_endpoint(pod, weight if ports else 1)
         ]
@@ -112,8 +113,10 @@ class PlaceholderPods:
         key = peer.cluster, "pods", plain.namespace, plain.pod
         usual, locality = self.objects[key], main_locality(peer.locality_weights.items())
         assert isinstance(usual, MirrorPod)  # noqa: S101 (`_add_pod` has put it there)
-        if peer.status.splitting_rule:  # a rule selects zones, so the plain endpoints keep theirs
-            locality = Locality(usual.locality.region)
+        if spread.only_renews:
+            locality = usual.locality
+        if peer.status.splitting_rule and not spread.only_renews:
+            locality = Locality(usual.locality.region)  # the plain endpoints keep their zones for the rule
         elif spread.has_fallback:
             self.objects[key] = replace(usual, locality=spread.fallback_locality(locality))
         else:

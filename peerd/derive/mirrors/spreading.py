@@ -32,6 +32,7 @@ from peerd.model.federation import RENEWAL_PARTS
 from peerd.model.keys import SPREAD_REQUESTS
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record
+from peerd.model.routing import OWN_GATEWAY
 
 _MOST_SPARE_ENDPOINTS = 10
 _NETWORKS_AT_ONCE = 16
@@ -69,13 +70,15 @@ class _SpreadDemand(Record, frozen=True):
     needs_subzone: bool  # even a single endpoint gets peerd's locality, for renewals or outlier detection
     obstacle: str  # why it gets only one endpoint
     owner: str
+    keeps_connections: bool
+    gateway: str  # to which Envoys connect: the link or OWN_GATEWAY. Empty while they lack the endpoints
 
 
 class Spreading:
     """Derives how many endpoints Envoys get for each peer's gateway, within the limits.
 
     `table` has a `Spread` by hostname and cluster, and by `spread_key` for each group of a subset.
-    `networks` has the Istio networks that these may use.
+    `networks` has the Istio networks that these may use, and `pools` is for `Commit.envoy_pools`.
     """
 
     def __init__(
@@ -105,7 +108,10 @@ class Spreading:
             lambda _c, _k, total: total.amount > SPREAD_PEERS.value or None,
         )
         granted = engine.derive("granted gateway endpoints", demands, self._within_limits)
-        self.table = engine.derive("spreads", granted, _spread)
+        self.table = engine.derive("spreads", granted, self._spread, joined=(given.inputs.renewed_parts,))
+        self.pools = engine.derive(
+            "pools of Envoys", demands, lambda _c, _k, to: (to.keeps_connections and to.gateway) or None
+        )
         largest = engine.derive("largest networks of demands", granted, _largest_networks)
         distinct = engine.distinct("largest networks that spread", (largest,), lambda networks: networks)
         smaller = engine.derive("networks up to the largest", distinct, self._networks_up_to)
@@ -139,14 +145,14 @@ class Spreading:
         settings = replace(settings, selects_zones=selects_zones, owner="")
         for each in subsets.peers:
             behind, cluster = _behind([each.peer]), each.peer.cluster
-            behind = behind._replace(generation=behind.generation + subsets.generation)
             for member in each.members:
                 if member.address is not None:
                     group = replace(name, serves_locally=name.serves_locally and member.has_local_equal)
                     peer = replace(each.peer, weight=member.weight).with_envoy(entry=None)
                     demand = _demand(group, settings, peer, behind._replace(pods=member.pods))
                     networks = (member.address.network(cluster),)
-                    demands[spread_key(key, cluster, member.address)] = replace(demand, networks=networks)
+                    demand = replace(demand, networks=networks, gateway=OWN_GATEWAY if member.weight else "")
+                    demands[spread_key(key, cluster, member.address)] = demand
         return demands
 
     def _settings(self, ctx: Context, name: NameFacts, host: str) -> _SpreadSettings:
@@ -183,6 +189,16 @@ class Spreading:
         )
         rounds_up = ctx.get(self._has_many_links, ONLY) is not None
         return replace(demand, spread=replace(demand.spread, endpoints=endpoints, rounds_up=rounds_up))
+
+    def _spread(self, ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> Spread | None:
+        """Return the demand's `Spread` with our own renewals, or None if the plain endpoint is enough."""
+        spread, ours = demand.spread, ctx.same(self._given.inputs.renewed_parts)
+        if ours and demand.gateway:
+            spread = replace(spread, renewed_parts=_sum_of_counts([spread.renewed_parts, ours]))
+        if demand.at_failover > 1 or demand.needs_subzone:
+            return spread
+        is_renewed = demand.keeps_connections and spread.renewed_parts
+        return replace(spread, keeps_zone=True, only_renews=True) if is_renewed else None
 
     def _networks_up_to(
         self, ctx: Context, _key: object, largest: SpreadNetwork
@@ -230,7 +246,17 @@ def _demand(
         needs_subzone=(keeps_connections or settings.detects_outliers) and not peer.status.splitting_rule,
         obstacle=obstacle,
         owner=settings.owner,
+        keeps_connections=keeps_connections,
+        gateway="" if is_unused else _first_gateway(peer),
     )
+
+
+def _first_gateway(peer: PeerAssignment) -> str:
+    """Return the gateway to which Envoys connect for a peer, or "" while they have no endpoint of it."""
+    if peer.facts.uses_hop and not peer.hop.bypass_reason:
+        return OWN_GATEWAY
+    has_weight = peer.envoy.entry.weight if peer.envoy.entry else peer.envoy.weight
+    return peer.link if has_weight else ""
 
 
 def _spare_endpoints(pods: int) -> int:
@@ -286,13 +312,17 @@ def _behind(peers: Sequence[PeerAssignment]) -> _Behind:
     digests = [0 if service.renewed_parts else service.endpoints_digest for service in services]
     ways = [to.envoy.passes_peer_routes for to in peers]
     shares = [to.weight and (to.route.share, to.route.part) for to in peers] if len(peers) > 1 else []
-    # Each step of a peer must change the hop's number by one. So the sums 5, 6 and 7 become 3, 2 and 1.
-    parts = sum(service.renewed_parts for service in services) % (2 * RENEWAL_PARTS)
     return _Behind(
         pods=max(to.ready_pods for to in peers),
         generation=xxh32_hexdigest(repr((digests, ways, shares)).encode()),
-        renewed_parts=min(parts, 2 * RENEWAL_PARTS - parts),
+        renewed_parts=_sum_of_counts([service.renewed_parts for service in services]),
     )
+
+
+def _sum_of_counts(counts: Sequence[int]) -> int:
+    """Return a count that each step of *counts* changes by one. The sums 5, 6 and 7 become 3, 2 and 1."""
+    parts = sum(counts) % (2 * RENEWAL_PARTS)
+    return min(parts, 2 * RENEWAL_PARTS - parts)
 
 
 def _cap(_ctx: Context, _key: object, sizes: Sequence[tuple[int, int, int]]) -> int | None:
@@ -309,11 +339,6 @@ def _cap(_ctx: Context, _key: object, sizes: Sequence[tuple[int, int, int]]) -> 
     while cap > 1 and total(cap) > SPREAD_ENDPOINTS_TOTAL.value:
         cap //= 2
     return cap if cap < largest else None
-
-
-def _spread(_ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> Spread | None:
-    """Return the demand's `Spread`, or None if the gateway's plain endpoint is enough."""
-    return demand.spread if demand.at_failover > 1 or demand.needs_subzone else None
 
 
 def _largest_networks(

@@ -26,6 +26,7 @@ from peerd.derive.routing.ranks import (
     BLOCKED,
     DRAINED,
     FAILING,
+    LOSSY,
     RECOVERING,
     Ranks,
     rank_of,
@@ -48,10 +49,13 @@ With this factor, even a quarter of one endpoint's weight is a whole number. It 
 local endpoints, because these always have the weight 1.
 """
 
-_HEALTHY_FOR_EACH_WAITING = 2  # Pods. So a peer's wait adds at most half to the load of the others
+# A peer of these ranks loses its calls only if the healthier clusters have so many Pods for each of its own.
+# So a recovering peer adds at most half to their load, and a lossy one at most triples it.
+_PODS_TO_REPLACE = {RECOVERING: 2.0, LOSSY: 0.5}
 
 _REASON_OF_HEALTH = {
     Health.RECOVERING: Reason.RECOVERING,
+    Health.LOSSY: Reason.LOSSY,
     Health.STALE: Reason.STALE,
     Health.PAST_WAYPOINT: Reason.PAST_WAYPOINT,
     Health.FAILING: Reason.UNREACHABLE,
@@ -197,12 +201,12 @@ class Routing:
             refusal = Reason.OTHER_POLICIES
         if refusal:
             return Route(refusal, 0, last=not self._serves_locally(ctx, imported, key))
-        is_needed = rank == RECOVERING and self._is_needed_while_recovering(ctx, imported, key, ranks)
+        is_needed = rank in _PODS_TO_REPLACE and self._is_needed(ctx, imported, key, rank, ranks)
         rank = BEST if is_needed else rank
         if self._is_addon and rank == BEST and self._must_stand_by(ctx, imported, key):
             return Route(Reason.STANDBY, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
-        if rank != DRAINED and not is_needed:
+        if rank != DRAINED and not (is_needed and imported.health is Health.RECOVERING):
             reason = Reason.NETWORK_POLICY if rank == BLOCKED else _fault_of(imported) or reason
         if rank != BEST and self._has_better(ctx, imported, key, rank, ranks):
             return Route(reason, 0)
@@ -210,20 +214,20 @@ class Routing:
         route = Route(reason, share, scale, last=rank != BEST)
         return USUAL if route == USUAL else route
 
-    def _is_needed_while_recovering(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> bool:
-        """Return whether a recovering peer gets calls at once, as the healthy clusters have too few Pods.
+    def _is_needed(self, ctx: Context, imported: Import, key: str, rank: int, ranks: Ranks) -> bool:
+        """Return whether a recovering or lossy peer gets calls, as healthier clusters have too few Pods.
 
-        If it waited, they could fail under its load, and would have to wait in turn.
+        Otherwise they could fail under its load.
         """
-        if not self._has_better(ctx, imported, key, RECOVERING, ranks):
+        if not self._has_better(ctx, imported, key, rank, ranks):
             return False
-        healthy, recovering = (ranks.count(ctx, key, rank) for rank in (BEST, RECOVERING))
+        healthy = sum(ranks.count(ctx, key, better) for better in range(rank))
         info = self._local_service(ctx, imported.service.resource_name, key)
         if info is not None and self._serves_locally(ctx, imported, key):
             healthy += self._exports.count_endpoints(ctx, info.key)
         policy = ctx.get(self._steering, without_stand_in(key))
         return healthy < max(
-            _HEALTHY_FOR_EACH_WAITING * recovering, policy.steering.min_ready if policy else 0
+            _PODS_TO_REPLACE[rank] * ranks.count(ctx, key, rank), policy.steering.min_ready if policy else 0
         )
 
     def _must_stand_by(self, ctx: Context, imported: Import, key: str) -> bool:

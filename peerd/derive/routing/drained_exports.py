@@ -13,7 +13,7 @@ from peerd.derive.local.services import SERVICE
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.ranks import BEST, BLOCKED, RECOVERING
+from peerd.derive.routing.ranks import BEST, BLOCKED, LOSSY, RECOVERING
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.problems.routing import SteeringProblem
@@ -50,7 +50,7 @@ class DrainedExports:
 
     def _a_peer_serves(self, ctx: Context, namespace: str, *hosts: str) -> bool:
         """Return whether a peer that answers and is not fully drained serves one of the *hosts*."""
-        ranks = BEST, RECOVERING, BLOCKED  # our NetworkPolicies keep no other cluster from it
+        ranks = BEST, RECOVERING, LOSSY, BLOCKED  # our NetworkPolicies keep no other cluster from it
         return any(self._routing.ranks.has(ctx, f"{namespace}/{host}", ranks) for host in hosts)
 
     def _check(self, ctx: Context, place: tuple[str, str], total: Total) -> dict[str, Diagnostic]:

@@ -59,6 +59,7 @@ class ProbeTargets:
         users = ctx.same(self._gateway_users)
         link = ProbedLink(
             was_silent=health.was_silent,
+            was_lossy=health.unprobed is Health.LOSSY,
             names_suspects=_names_suspects(ctx.same(self._views)),
             needs_gateway=users is not None,
             lacks_gateway=users is not None and users.amount > 0,

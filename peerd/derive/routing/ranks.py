@@ -15,10 +15,11 @@ from peerd.model.federation import count_healthy
 from peerd.model.routing import WHOLE, Health, Reason
 
 # The ranks, from best to worst. A blocked peer comes before a dead one: the cluster may enforce no policy.
-BEST, RECOVERING, DRAINED, _DOUBTFUL, BLOCKED, FAILING, _DRAINED_AND_FAILING = _RANKS = range(7)
+BEST, RECOVERING, LOSSY, DRAINED, _DOUBTFUL, BLOCKED, FAILING, _DRAINED_AND_FAILING = _RANKS = range(8)
 _RANK_OF_HEALTH = {
     Health.GOOD: BEST,
     Health.RECOVERING: RECOVERING,
+    Health.LOSSY: LOSSY,
     Health.STALE: _DOUBTFUL,
     Health.PAST_WAYPOINT: _DOUBTFUL,
     Health.FAILING: FAILING,

@@ -8,14 +8,12 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from msgspec.structs import replace
-from xxhash import xxh32_hexdigest
 
 from peerd.derive import labels
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.label_subsets import LabelSubset, label_keys
 from peerd.derive.imports.imported_services import import_key
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import ONLY
 from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
 from peerd.derive.routing.ranks import BLOCKED, rank_of
 from peerd.derive.routing.tables import RoutingTables
@@ -32,7 +30,7 @@ from peerd.model.routing import Reason
 # Only its health, a drain or steering keeps calls from a peer with one of these reasons.
 _MAY_BE_CALLED = {
     Reason.SERVING, Reason.DRAINED, Reason.RECOVERING, Reason.STALE, Reason.STANDBY, Reason.NO_WEIGHT,
-    Reason.FEW_READY,
+    Reason.FEW_READY, Reason.LOSSY,
 }  # fmt: skip
 _Key = tuple[str, str]
 
@@ -112,10 +110,7 @@ class SubsetAssignments:
         if judge.named and not has_others:
             # Two writes are not atomic. So all peers count twice, and no WorkloadEntry has to go.
             peers = [replace(to, rest=to.rest + _envoy_weight(name, to.peer)) for to in peers]
-        replicas = " ".join(to.value for to in ctx.find(self.addresses.replicas, ONLY))
-        return SubsetAssignment(
-            whole, tuple(peers), local, xxh32_hexdigest(replicas.encode()), judge.needed_openings(peers)
-        )
+        return SubsetAssignment(whole, tuple(peers), local, judge.needed_openings(peers))
 
     def _on_our_network(
         self, ctx: Context, name: NameFacts, peer: PeerAssignment, judge: SubsetObstacles

@@ -82,7 +82,6 @@ class SubsetAssignment(Record, frozen=True):
     whole: LoadAssignment
     peers: tuple[PeerMembers, ...]
     local: frozenset[LabelSubset]  # those that have a ready local endpoint
-    generation: str  # changes with our gateway's Pods, whose connections Envoys must then replace
     openings: tuple[Opening, ...]  # that callers lack on their way through our gateway
 
 

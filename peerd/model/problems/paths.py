@@ -1,7 +1,7 @@
 """Problems of the way to a peer's endpoints. There is one for each `Path` that is not good."""
 
 from peerd.model.problems.base import Area, Error, Warn
-from peerd.model.routing import WORKLOADS_FIX
+from peerd.model.routing import LOSS_FIX, WORKLOADS_FIX
 
 EXPOSE = "`peerd join` or `peerd multicluster expose`"
 """The commands that create a gateway. Which of them set up a peer is not known here."""
@@ -21,6 +21,11 @@ class PathProblem(Area):
         "it answers again{details}",
         "wait: it gets its calls back when it has been stable",
         means="the peer answers again, but gets no calls yet",
+    )
+    PeerPathIsLossy = Error[str](
+        "the path to it loses packets{details}",
+        LOSS_FIX.format(cluster="that cluster"),
+        means="the path to the peer loses so many packets that calls are slow or fail",
     )
     PeerFailsProbes = Error[str](
         "it does not answer probes{details}",

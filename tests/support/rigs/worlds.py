@@ -100,6 +100,7 @@ PARTS = (
     "wanted_hosts", "diagnostics", "generated", "federation", "paths", "gateways", "gateway_listeners",
     "gateway_bridges", "gateway_egress",
     "gateway_clusters", "gateway_endpoints", "affected", "mirrors", "mirrored",
+    "envoy_pools",
     "mirror_uses", "gateway_pods", "probed_links", "probed_services", "probed_endpoints",
     "routes", "obstacles", "chosen_flat_exports", "importers",
     "hop_listeners", "hop_services", "hop_targets", "hop_routes",

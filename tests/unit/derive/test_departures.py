@@ -12,11 +12,11 @@ from tests.unit.derive.builders import waypoint
 
 GATEWAY = eastwest_gateway()
 OF_GATEWAY = {"gateway.networking.k8s.io/gateway-name": GATEWAY.key.name}
-NOW = [("shop/reviews", 0)]
+NOW = ["shop/reviews"]
 
 
-def edited(name="blue", address="10.0.0.1", **metadata):
-    tree = kube_objects.pod(name, "reviews", address)
+def edited(name="blue", address="10.0.0.1", *, ready=True, **metadata):
+    tree = kube_objects.pod(name, "reviews", address, ready=ready)
     tree["metadata"] |= metadata
     return put("Pod", tree)
 
@@ -32,13 +32,10 @@ CASES = {
     "a Pod is gone": (gone("Pod", "shop", "blue"), []),
     "a Pod gains a label": (edited(labels={"app": "reviews", "team": "a"}), []),
     "another Service's Pod turns unready": (pod("green", "green", "10.0.0.2", ready=False), []),
-    "a new replica of the gateway": (gateway_pod(), []),
-    "a tenant's Pod with the gateway's label stops": (gateway_pod("shop", deletionTimestamp=CREATED), []),
     "a Pod turns unready": (pod("blue", "reviews", "10.0.0.1", ready=False), NOW),
     "a Pod loses its label": (edited(labels={}), NOW),
     "the selector moves": (ours(selector={"app": "green"}), NOW),
     "the Service gets a waypoint": (ours(BY_RULE | {"istio.io/use-waypoint": "wp"}), NOW),
-    "a replica of the gateway stops": (gateway_pod(deletionTimestamp=CREATED), [("shop/reviews", 5)]),
 }
 
 
@@ -49,3 +46,19 @@ def test_which_changes_renew_connections(change, renewals):
     west = Cluster("west", [system("west"), GATEWAY, *objects], mode=RunMode.ADDON)
     west.world.apply([change])
     assert list(finish(west.world).renewals) == renewals
+
+
+@pytest.mark.parametrize(
+    ("change", "states"),
+    [
+        (gateway_pod(deletionTimestamp=CREATED), [True]),
+        (gateway_pod(ready=False), [None]),
+        (gone("Pod", SYSTEM, "edge"), [None]),
+        (gateway_pod("shop", deletionTimestamp=CREATED), []),
+    ],
+    ids=["stops", "turns unready", "vanishes", "a tenant's Pod with its label stops"],
+)
+def test_each_way_in_which_a_replica_of_the_gateway_goes_is_noticed(change, states):
+    west = Cluster("west", [system("west"), GATEWAY, gateway_pod()], mode=RunMode.ADDON)
+    west.world.apply([change])
+    assert [state for _, state in finish(west.world).gateway_replicas] == states

@@ -9,7 +9,7 @@ from msgspec import convert
 from msgspec.structs import replace
 
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
-from peerd.model.changes import ObjectChange, PortOverrideChange
+from peerd.model.changes import ObjectChange, PortOverrideChange, RenewedPartsChange
 from peerd.model.kube.ingress import Ingress
 from peerd.model.mirror import MirrorGateway, MirrorPod, PortOverride
 from peerd.model.mode import RunMode
@@ -122,10 +122,13 @@ def connections(mesh, host):
             (to.locality, to.network) for key, to in mesh.east.generated.items() if "autogen.west." in key
         ]
     else:
+        listed = {
+            to.pod for to in mesh.east.mirrored["west", "endpointslices", "shop", "reviews.pods"].endpoints
+        }
         groups = [
             (to.locality.path, dict(to.labels)["topology.istio.io/network"])
             for key, to in mesh.east.mirrored.items()
-            if key[:2] == ("west", "pods") and key[3].startswith("rev")
+            if key[:2] == ("west", "pods") and key[3] in listed
         ]
     sizes = {network: gateway.listeners for network, gateway in spread_gateways(mesh).items()}
     kept = {port: place for place, network in sorted(groups)[::-1] for port in range(sizes.get(network, 1))}
@@ -182,6 +185,39 @@ def test_a_renewal_replaces_all_endpoints_in_parts_and_overloads_none(host, coun
         assert max(weights) <= 1.4 * sum(weights) / len(weights)
     assert not seen[0] & seen[-1]
     assert max(len(after - before) for before, after in pairwise(seen)) <= len(seen[0]) // 3 + 1
+
+
+def pools_to_west(mesh):
+    return [key for key, link in mesh.east.envoy_pools.items() if link == "istio-system/west"]
+
+
+@both_names
+@pytest.mark.parametrize(
+    "kind", ["spread", "spreading is off", "a rule selects one zone", "west has renewed"]
+)
+def test_our_own_renewal_replaces_all_connections_to_one_peer_and_keeps_the_shares(host, kind):
+    mesh = behind_ingress(host=host)
+    if kind == "spreading is off":
+        mesh.east.apply([ours(annotations=notes(spread_requests="false"))])
+    elif kind == "west has renewed":
+        announce(mesh, renewed_parts=4, endpoints_digest=1)
+    elif kind != "spread":
+        change(mesh, "west", node("b", "west", "west-b"), *pods("west", 2, node="b"))
+        zones = {"distribute": [{"from": "east/*", "to": {"west/west-b/*": 50, "north/*": 50}}]}
+        mesh.east.apply([rule(host, trafficPolicy={"loadBalancer": {"localityLbSetting": zones}})])
+    west, north, shares = connections(mesh, host), locality(mesh, host, "north"), mesh.of_envoys(host)
+    mesh.east.apply([RenewedPartsChange(key, 4) for key in pools_to_west(mesh)])
+    assert not west & connections(mesh, host)
+    assert (locality(mesh, host, "north"), mesh.of_envoys(host)) == (north, shares)
+
+
+@both_names
+@pytest.mark.parametrize(("north", "stay"), [(2, False), (0, True)])
+def test_connections_outlast_a_cut_only_if_the_peer_is_the_last_path(host, north, stay):
+    mesh = behind_ingress(host=host)
+    scale(mesh, "north", north)
+    mesh.probed("west", FAILING)
+    assert bool(pools_to_west(mesh)) == stay
 
 
 @both_names

@@ -139,3 +139,11 @@ async def test_a_closed_connection_is_freed_without_the_garbage_collector(peer):
         assert state() is None
     finally:
         gc.enable()
+
+
+async def test_a_held_connection_answers_pings_until_the_gateway_sends_it_away(peer):
+    connection = await peer.enter(new=True)
+    assert {await connection.ping() for _ in range(2 * PROBE_FRAMES.value)} == {True}
+    await peer._go_away(None)
+    assert not await connection.ping()
+    connection.close()

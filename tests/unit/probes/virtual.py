@@ -49,7 +49,7 @@ def identity_of(service):
 
 
 class Rig:
-    def __init__(self):
+    def __init__(self, **options):
         self.asked = []
         self.handshakes = 0
         self.changed = []
@@ -70,6 +70,7 @@ class Rig:
             resolve=self._resolve,
             resolve_announced=resolver_of_announced(self._resolve, OWN.__getitem__),
             changed=self._changed,
+            **options,
         )
 
     def _changed(self, key):
@@ -153,13 +154,13 @@ class Rig:
         return self.results.gateway_facts().path
 
 
-def with_rig(test):
+def with_rig(test, new_rig=Rig):
     """Run a test in virtual time, with a running prober."""
 
     @functools.wraps(test)
     def virtual(**arguments):
         async def main():
-            rig = Rig()
+            rig = new_rig()
             running = asyncio.ensure_future(rig.prober.run(rig))
             try:
                 await test(**{**arguments, "rig": rig})

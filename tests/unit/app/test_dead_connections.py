@@ -1,0 +1,99 @@
+"""Which connections are renewed after a silence or the loss of a gateway's replica, and how often."""
+
+from collections import Counter
+
+import pytest
+
+from peerd.app.dead_connections import DeadConnections
+from peerd.derive.commit import Commit
+from peerd.limits import CONNECTION_RENEWALS
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.routing import OWN_GATEWAY
+
+WEST, NORTH = (ObjectKey("istio-system", name) for name in ("west", "north"))
+REVIEWS, CART, SUBSET = ("reviews", "west"), ("cart", "west"), ("reviews 0", "west")
+POOLS = {REVIEWS: str(WEST), CART: str(WEST), ("reviews", "north"): str(NORTH), SUBSET: OWN_GATEWAY}
+
+
+class Rig:
+    def __init__(self, pools=POOLS):
+        self.now, self.steps, self.for_peers = 0, [], []
+        self.renewer = DeadConnections(
+            self,
+            lambda delay: self.for_peers.append(self.now + delay),
+            lambda changes: self.steps.extend((self.now, to.key, to.parts) for to in changes),
+        )
+        self.commit(envoy_pools=pools, gateway_replicas={"a": False, "b": False})
+        self.wait(10)
+
+    def monotonic(self):
+        return self.now
+
+    def commit(self, **tables):
+        self.renewer.committed(Commit(0, **{name: tuple(table.items()) for name, table in tables.items()}))
+
+    def wait(self, seconds):
+        for _ in range(seconds):
+            self.now += 1
+            self.renewer.tick()
+
+    def renewed_within(self, seconds):
+        self.wait(seconds)
+        return {key for _, key, parts in self.steps if parts == 4}
+
+
+def test_a_silence_renews_only_the_connections_to_that_peer_and_leaves_no_trace():
+    rig = Rig()
+    rig.renewer.note_silence(WEST, rig.now)
+    assert (rig.renewed_within(10), rig.for_peers) == ({REVIEWS, CART}, [])
+    rig.wait(100)
+    assert {key: parts for _, key, parts in rig.steps} == {REVIEWS: 0, CART: 0}
+
+
+@pytest.mark.parametrize(("away", "renewed"), [(20, {REVIEWS}), (1, {REVIEWS, CART})])
+def test_a_name_that_left_the_peer_during_a_cut_already_has_new_connections(away, renewed):
+    rig = Rig()
+    silent_at = rig.now
+    rig.commit(envoy_pools={CART: None})
+    rig.wait(away)
+    rig.commit(envoy_pools={CART: str(WEST)})
+    rig.renewer.note_silence(WEST, silent_at)
+    assert rig.renewed_within(10) == renewed
+
+
+@pytest.mark.parametrize("states", [[None], [True], [True, None]], ids=["unready", "stops", "stops and goes"])
+def test_a_replica_that_goes_renews_the_connections_of_peers_and_of_our_subsets_once(states):
+    rig = Rig()
+    for state in states:
+        rig.commit(gateway_replicas={"a": state})
+        rig.wait(1)
+    assert (rig.renewed_within(15), len(rig.for_peers)) == ({SUBSET}, 1)
+
+
+def test_a_rollout_renews_many_subsets_in_turn_and_a_new_replica_renews_none():
+    rig = Rig({(f"subset {n}", "west"): OWN_GATEWAY for n in range(600)})
+    rig.commit(gateway_replicas={"c": False})
+    assert not rig.renewed_within(30)
+    rig.commit(gateway_replicas={"a": True})
+    assert len(rig.renewed_within(25)) == 600
+    assert max(Counter(time for time, *_ in rig.steps).values()) <= len(rig.steps) / 10
+
+
+def test_a_flapping_replica_causes_no_storm_and_its_last_loss_is_not_forgotten():
+    rig = Rig()
+    for state in [None, False] * 30:
+        rig.commit(gateway_replicas={"a": state})
+        rig.wait(1)
+    assert len(rig.for_peers) == CONNECTION_RENEWALS.value
+    rig.wait(600)
+    assert len(rig.for_peers) == CONNECTION_RENEWALS.value + 1
+
+
+def test_one_peers_silences_use_up_only_its_own_limit():
+    rig = Rig()
+    for _ in range(60):
+        rig.renewer.note_silence(WEST, rig.now)
+        rig.wait(10)
+    assert sum(key == CART for _, key, _ in rig.steps) < 4 * 3 * CONNECTION_RENEWALS.value
+    rig.renewer.note_silence(NORTH, rig.now)
+    assert ("reviews", "north") in rig.renewed_within(10)
