@@ -11,6 +11,8 @@ from peerd.model.documents import read_yaml
 SERVICE = "catalog"
 NAMESPACE = "books"
 HOST = f"{SERVICE}.{NAMESPACE}.svc.cluster.local"
+GLOBAL_HOST = f"ratings.{NAMESPACE}.mesh.internal"
+"""The global name of a Service that only west has."""
 SERVICE_PORT = 80
 POD_PORT = 8080
 _LOCAL_LABELS = "labels: {app: catalog}"

@@ -1,4 +1,4 @@
-"""Calls the demo's Service from a Pod, and counts which cluster answers.
+"""Calls a Service of the demo from a Pod, and counts which cluster answers.
 
 Like ztunnel, the caller knows only the endpoints that peerd has sent, and never retries. So only peerd can
 move the calls. Unlike ztunnel, it takes the endpoints in turn, so that a few calls show the shares.
@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from peerd.demo.application import HOST, NAMESPACE, POD_PORT, SERVICE_PORT
+from peerd.demo.application import NAMESPACE, POD_PORT, SERVICE_PORT
 from peerd.demo.hbone import Caller, exchange, tunnel_through
 from peerd.demo.pods import HBONE_PORT, certificate
 from peerd.demo.show import FAILED, DemoError
@@ -19,14 +19,15 @@ from peerd.model.identity import SpiffeId
 from peerd.transport.pipes import HboneError, SocketPipe
 
 PER_ROUND = 12
-_SERVICE = f"{NAMESPACE}/{HOST}"
 _CALL_SECONDS = 10.0
 
 
 class Calls:
-    """The calls of the storefront, in the cluster of *ztunnel*, *ca_dir* and *network*."""
+    """The calls of the storefront to *host*, in the cluster of *ztunnel*, *ca_dir* and *network*."""
 
-    def __init__(self, ztunnel: Ztunnel, ca_dir: Path, network: str) -> None:
+    def __init__(self, ztunnel: Ztunnel, ca_dir: Path, network: str, host: str) -> None:
+        self.host = host
+        self._service = f"{NAMESPACE}/{host}"
         self._ztunnel = ztunnel
         self._material = certificate(ca_dir, "web", "storefront")
         self._network = network
@@ -52,11 +53,11 @@ class Calls:
         return counts
 
     def _choose(self, turn: int) -> Workload:
-        service, endpoints = self._ztunnel.services.get(_SERVICE), self._ztunnel.endpoints(_SERVICE)
+        service, endpoints = self._ztunnel.services.get(self._service), self._ztunnel.endpoints(self._service)
         if service is None or not endpoints:
-            raise HboneError(f"{HOST} has no endpoint")
-        if service.load_balancing is not None and service.load_balancing.routing_preference:
-            raise DemoError(f"{HOST} prefers near endpoints, so a ztunnel would not spread its calls")
+            raise HboneError(f"{self.host} has no endpoint")
+        if len(endpoints) > 1 and service.load_balancing and service.load_balancing.routing_preference:
+            raise DemoError(f"{self.host} prefers near endpoints, so a ztunnel would not spread its calls")
         turns = [endpoint for endpoint in endpoints for _ in range(endpoint.capacity or 1)]
         return turns[turn % len(turns)]
 
@@ -76,9 +77,9 @@ class Calls:
         self._remote = remote.uid
         address, identity = self._gateway(remote)
         caller = Caller(address, self._material, identity, self._network)
-        identities = self._ztunnel.services[_SERVICE].subject_alt_names
+        identities = self._ztunnel.services[self._service].subject_alt_names
         try:
-            return await caller.request(f"{HOST}:{SERVICE_PORT}", identities, b"hello")
+            return await caller.request(f"{self.host}:{SERVICE_PORT}", identities, b"hello")
         finally:
             await caller.close()
 

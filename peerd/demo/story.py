@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from peerd.demo import application
-from peerd.demo.application import HOST, NAMESPACE, SERVICE
+from peerd.demo.application import GLOBAL_HOST, HOST, NAMESPACE, SERVICE
 from peerd.demo.calls import PER_ROUND, Calls
 from peerd.demo.cluster import Cluster, reserve_ports
 from peerd.demo.show import FAILED, DemoError, Show
@@ -59,8 +59,13 @@ class Story:
         await self._clusters_link()
         if self.missing:
             return
-        calls = await self._calls_stay_local()
+        east = self._clusters["east"]
+        self._ztunnel = Ztunnel("east", f"127.0.0.1:{east.ports['xds']}", self._roots, east.token)
+        await self._ztunnel.connect(self._patience)
+        calls = Calls(self._ztunnel, east.ca_dir, "east-net", HOST)
+        await self._calls_stay_local(calls)
         await self._label_shares(calls)
+        await self._global_name_reaches_west(Calls(self._ztunnel, east.ca_dir, "east-net", GLOBAL_HOST))
         await self._west_dies(calls)
         await self._west_returns(calls)
 
@@ -116,17 +121,12 @@ class Story:
                 await self._traffic.until_ready(cluster, self._patience)
             self._show.done("their gateways and Pods are ready", time.monotonic() - started)
 
-    async def _calls_stay_local(self) -> Calls:
+    async def _calls_stay_local(self, calls: Calls) -> None:
         self._show.step(f"A Pod in east calls {HOST}")
         self._show.note("this Service has two Pods in east, and one in west")
         self._show.note(f"a line shows who answered {PER_ROUND} calls; a new one comes when that changes")
-        east = self._clusters["east"]
-        self._ztunnel = Ztunnel("east", f"127.0.0.1:{east.ports['xds']}", self._roots, east.token)
-        await self._ztunnel.connect(self._patience)
-        calls = Calls(self._ztunnel, east.ca_dir, "east-net")
         await self._call_until(calls, {"east"})
         self._show.done("it is not shared yet, so the calls stay in east")
-        return calls
 
     async def _label_shares(self, calls: Calls) -> None:
         self._show.step("One label shares the Service")
@@ -137,8 +137,16 @@ class Story:
         await self._call_until(calls, {"east", "west"})
         self._show.done("the same name now reaches the Pods of both clusters")
 
+    async def _global_name_reaches_west(self, calls: Calls) -> None:
+        self._show.step(f"The Pod calls a global name, {GLOBAL_HOST}")
+        self._show.note("only west has this Service; east has no copy of it")
+        self._show.note("in your clusters, the label solo.io/service-scope=global adds such a name")
+        await self._call_until(calls, {"west"})
+        self._show.done("east's peerd learnt the name from west, and sent it to ztunnel over xDS")
+
     async def _west_dies(self, calls: Calls) -> None:
         self._show.step("West dies: its peerd, its Pods and its gateway")
+        self._show.note(f"the Pod calls {HOST} again")
         await self._clusters["west"].stop(signal.SIGKILL)  # first, so that it cannot warn east
         self._traffic.stop("west")
         died = time.monotonic()
@@ -180,7 +188,7 @@ class Story:
         last = ", ".join(f"{name} {count}" for name, count in sorted(shown.items()))
         error = f": {calls.last_error}" if shown[FAILED] else ""
         raise DemoError(
-            f"east: {' and '.join(sorted(wanted))} should answer all calls to {HOST}, "
+            f"east: {' and '.join(sorted(wanted))} should answer all calls to {calls.host}, "
             f"but after {patience:.0f} s the counts are {last}{error}"
         )
 

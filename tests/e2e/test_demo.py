@@ -78,9 +78,11 @@ def test_calls_reach_both_clusters_and_leave_the_dead_one(tmp_path):
     """Nothing is left behind. test_packages.py runs a demo without an Envoy."""
     result = demo_with("", "--patience", "60", TMPDIR=str(tmp_path))
     assert (result.returncode, result.stderr) == (0, ""), result.stdout
-    _, local, shared, dead, back = counts_by_step(result.stdout)
+    _, local, shared, by_global_name, dead, back = counts_by_step(result.stdout)
     assert local == [(12, 0, 0)]
     assert (shared[-1], dead[-1], back[-1]) == ((8, 4, 0), (12, 0, 0), (8, 4, 0))
+    assert "ratings.books.mesh.internal" in result.stdout
+    assert by_global_name[-1] == (0, 12, 0)
     assert not any(west for _, west, _ in dead)
     _, *suggested = shlex.split(result.stdout.splitlines()[-1])
     assert CliRunner().invoke(main, [*suggested, "--help"]).exit_code == 0
