@@ -6,6 +6,11 @@ on:
   schedule:
     - cron: "17 3 * * 1"
   workflow_dispatch:
+    inputs:
+      only-smoke: {type: boolean, default: false, description: "Run only `make smoke`"}
+  workflow_call:
+    inputs:
+      only-smoke: {type: boolean, default: false}
 
 permissions:
   contents: read
@@ -17,12 +22,12 @@ concurrency:
 jobs:
   test-real:
     runs-on: ubuntu-24.04 # needs the four cores that a public repository gets
-    timeout-minutes: ${{ github.event_name == 'pull_request' && 30 || 300 }}
+    timeout-minutes: ${{ (github.event_name == 'pull_request' || inputs.only-smoke) && 60 || 300 }}
     strategy:
       fail-fast: false
       matrix:
         istio: ["1.31.6", "1.32.2"] # one for each supported version in docs/start/compatibility.md
-        setup: ${{ fromJSON(github.event_name == 'pull_request' && '["smoke"]' || '["gate", "joined", "addon", "empty", "three", "split", "strict", "host-names", "ipv6", "flat", "istio-upgrade"]') }}
+        setup: ${{ fromJSON((github.event_name == 'pull_request' || inputs.only-smoke) && '["smoke"]' || '["gate", "joined", "addon", "empty", "three", "split", "strict", "host-names", "ipv6", "flat", "istio-upgrade"]') }}
         exclude:
           - {istio: "1.32.2", setup: istio-upgrade}
     env:
@@ -49,7 +54,7 @@ jobs:
           path: logs
 
   test-istiod:
-    if: github.event_name != 'pull_request'
+    if: github.event_name != 'pull_request' && !inputs.only-smoke
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     strategy:

@@ -12,10 +12,17 @@ jobs:
   test:
     uses: ./.github/workflows/test.yaml
 
+  smoke:
+    # A private repository's runner has two cores, too few for the CPU requests in a kind cluster.
+    if: ${{ !github.event.repository.private }}
+    uses: ./.github/workflows/real.yaml
+    with: {only-smoke: true}
+
   publish:
-    needs: test
+    needs: [test, smoke]
+    if: ${{ !cancelled() && needs.test.result == 'success' && contains(fromJSON('["success", "skipped"]'), needs.smoke.result) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120 # arm64 is emulated
     permissions:
       contents: write
       packages: write
@@ -33,6 +40,13 @@ jobs:
       - name: Name the registry, in lower case
         run: echo "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >> "$GITHUB_ENV"
       - run: make release
+      # The demo starts two peerds and links them. The push below takes these builds from the builder's cache.
+      - name: Start the image of each platform
+        run: |
+          for arch in amd64 arm64; do
+            docker buildx build --platform "linux/$arch" --tag "peerd:$arch" --load .
+            docker run --rm --platform "linux/$arch" "peerd:$arch" demo --patience 300
+          done
       - name: Log in
         env:
           TOKEN: ${{ github.token }}

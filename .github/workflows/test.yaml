@@ -13,7 +13,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60 # without the cache, Go first builds the API server and helm
+    timeout-minutes: 150 # two cores need up to 21 for Go's programs and 70 for `make test`; the guides follow
     steps:
       - uses: actions/checkout@v5
         with:
