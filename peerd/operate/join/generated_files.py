@@ -6,11 +6,13 @@ from pathlib import Path
 from peerd import __version__
 from peerd.model.documents import UnreadableFileError, read_yaml
 from peerd.model.record import Record
+from peerd.operate.apply import owner_of
 from peerd.operate.join.chart_objects import move_into_chart
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import value_at
 from peerd.operate.plan import gitops, shell
 from peerd.operate.plan.files import File
+from peerd.operate.trees import Tree
 
 _ORIGIN = "from `peerd join --generate`"
 
@@ -35,16 +37,37 @@ async def cluster_file(plan: Plan, site: Site, output: Output) -> File:
     destination = output.destinations.get(site.cluster.context)
     target = gitops.Destination(site.name, destination) if destination else None
     steps = await move_into_chart(site, steps, takes_over=target is not None)
-    text = gitops.objects(header, steps, output.tool, target)
     name = f"{site.name}/peerd.yaml"  # both tools sync whole folders
-    if output.directory:
-        flat = output.directory / f"{site.name}.yaml"
-        if _is_generated(_read(flat)):  # releases up to 0.8.0 wrote this path, and the tool reads it there
-            name = flat.name
-        elif (folder := output.directory / site.name).is_file():
-            plan.refuse(site, f"--dir: {folder} is a file, but must become this cluster's folder; move it")
-        _check_applications_stay(plan, site, output.directory / name, text)
+    if not output.directory:
+        return File(site.name, name, gitops.objects(header, steps, output.tool, target))
+    flat = output.directory / f"{site.name}.yaml"
+    if _is_generated(_read(flat)):  # releases up to 0.8.0 wrote this path, and the tool reads it there
+        name = flat.name
+    elif (folder := output.directory / site.name).is_file():
+        plan.refuse(site, f"--dir: {folder} is a file, but must become this cluster's folder; move it")
+    path = output.directory / name
+    text = gitops.objects(header, steps, output.tool, target, _place_of_applications(site, _read(path)))
+    _check_applications_stay(plan, site, path, text)
     return File(site.name, name, text)
+
+
+def _place_of_applications(site: Site, last_file: bytes) -> gitops.ArgoPlace:
+    """Keep the namespace and project of existing Applications, and give new ones no namespace.
+
+    Argo CD takes a change of namespace for a deletion, and uninstalls peerd. Releases up to 0.9.0 always
+    wrote `argocd`, so that also stays if Argo CD has installed peerd from a file that is not here.
+    """
+    if applications := _objects(last_file, "Application"):
+        return gitops.ArgoPlace(
+            str(value_at(applications[0], ("metadata", "namespace")) or ""),
+            str(value_at(applications[0], ("spec", "project")) or gitops.DEFAULT_PLACE.project),
+        )
+    if b"kind: Application" in last_file:  # it is no valid YAML, as in a merge conflict
+        had_default = b"namespace: argocd" in last_file
+    else:
+        owner = owner_of(site.peerd) if site.peerd else None
+        had_default = owner is not None and owner.tool == gitops.TOOLS["argocd"]
+    return gitops.DEFAULT_PLACE if had_default else gitops.ArgoPlace("")
 
 
 def _check_applications_stay(plan: Plan, site: Site, path: Path, text: str) -> None:
@@ -69,8 +92,12 @@ def _is_generated(raw: bytes) -> bool:
 
 
 def _names(raw: bytes, kind: str) -> set[str]:
+    return {str(value_at(tree, ("metadata", "name"))) for tree in _objects(raw, kind)}
+
+
+def _objects(raw: bytes, kind: str) -> list[Tree]:
     try:
         trees = read_yaml(raw, strict=False)
     except UnreadableFileError:
-        return set()
-    return {str(value_at(tree, ("metadata", "name"))) for tree in trees if value_at(tree, ("kind",)) == kind}
+        return []
+    return [tree for tree in trees if value_at(tree, ("kind",)) == kind]

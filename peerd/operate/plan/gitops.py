@@ -25,8 +25,22 @@ class Destination(Record, frozen=True):
     name: str
 
 
+class ArgoPlace(Record, frozen=True):
+    """Where Argo CD keeps the Applications. Without a `namespace`, their parent's destination decides."""
+
+    namespace: str
+    project: str = "default"
+
+
+DEFAULT_PLACE = ArgoPlace("argocd")
+
+
 def objects(
-    header: Iterable[str], steps: Sequence[Step], tool: str, destination: Destination | None = None
+    header: Iterable[str],
+    steps: Sequence[Step],
+    tool: str,
+    destination: Destination | None = None,
+    place: ArgoPlace = DEFAULT_PLACE,
 ) -> str:
     """Return the YAML for *tool*. It begins with comments on the steps that it cannot express."""
     text = comment(*header)
@@ -40,7 +54,9 @@ def objects(
         trees += (write.manifest for write in applied)
     planned = [upgrade.release for upgrade in upgrades]
     takes = any(upgrade.takes_ownership for upgrade in upgrades)
-    releases = _flux(planned, takes_ownership=takes) if tool == "flux" else _argocd(planned, destination)
+    releases = (
+        _flux(planned, takes_ownership=takes) if tool == "flux" else _argocd(planned, destination, place)
+    )
     return text + write_yaml([*releases, *trees])
 
 
@@ -98,12 +114,12 @@ def _without_uninstall_hook(release: Release) -> Tree:
     return {**release.values, "uninstall": {"hook": False, **uninstall}}
 
 
-def _argocd(planned: Sequence[Release], destination: Destination | None) -> Iterator[Tree]:
+def _argocd(planned: Sequence[Release], destination: Destination | None, place: ArgoPlace) -> Iterator[Tree]:
     cluster = {"name": destination.name} if destination else {"server": "https://kubernetes.default.svc"}
     suffix = f"-{object_name(destination.cluster)}" if destination else ""
     for wave, release in enumerate(planned):
         spec: Tree = {
-            "project": "default",
+            "project": place.project,
             "source": {
                 "repoURL": release.charts.removeprefix("oci://"),
                 "chart": release.chart,
@@ -131,7 +147,7 @@ def _argocd(planned: Sequence[Release], destination: Destination | None) -> Iter
             "kind": "Application",
             "metadata": {
                 "name": release.name + suffix,
-                "namespace": "argocd",
+                **({"namespace": place.namespace} if place.namespace else {}),
                 "annotations": annotations,
                 "finalizers": ["resources-finalizer.argocd.argoproj.io"],  # deleting uninstalls, as in Flux
             },

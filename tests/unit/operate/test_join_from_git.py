@@ -36,6 +36,15 @@ def read(path="east/peerd.yaml"):
     return list(yaml.safe_load_all(Path(path).read_text()))
 
 
+def names(trees):
+    return [(tree["metadata"].get("namespace"), tree["metadata"]["name"]) for tree in trees]
+
+
+def places(path="east/peerd.yaml"):
+    applications = (tree for tree in read(path) if tree["kind"] == "Application")
+    return {(tree["metadata"].get("namespace"), tree["spec"]["project"]) for tree in applications}
+
+
 def plain(trees):
     return [tree for tree in trees if tree["kind"] in OF_JOIN]
 
@@ -92,7 +101,7 @@ def test_a_repository_of_0_8_0_keeps_its_paths_and_its_objects(meshes, tool, sav
     succeed(meshes, TOOLS[tool])
     assert sorted(map(str, Path().iterdir())) == ["east.yaml", "west.yaml"]
     before, after = read(EIGHTH / tool / "east.yaml"), read("east.yaml")
-    assert [tree["metadata"]["name"] for tree in after] == [tree["metadata"]["name"] for tree in before]
+    assert names(after) == names(before)
     assert [tree["spec"] for tree in plain(after)] == [tree["spec"] for tree in plain(before)]
     assert contains(helm_values(after), helm_values(before))
     assert rendered(after) == []
@@ -104,9 +113,29 @@ def test_a_repository_of_0_9_0_keeps_its_paths_and_its_objects(meshes, tool):
     before = read()
     succeed(meshes, TOOLS.get(tool, CENTRAL))
     assert sorted(map(str, Path().rglob("*.yaml"))) == ["east/peerd.yaml", "west/peerd.yaml"]
-    assert [tree["metadata"]["name"] for tree in read()] == [tree["metadata"]["name"] for tree in before]
+    assert names(read()) == names(before)
     assert [tree["spec"] for tree in rendered(read())] == [tree["spec"] for tree in rendered(before)]
     assert contains(helm_values(read())["peerd"], helm_values(before)["peerd"])
+
+
+def test_only_new_applications_leave_their_namespace_to_the_parent(meshes):
+    succeed(meshes, CENTRAL)
+    assert places() == {(None, "default")}
+    for cluster in meshes.clusters.values():
+        peerd = cluster.get("Deployment", "peerd")
+        peerd["metadata"]["annotations"] = {"argocd.argoproj.io/tracking-id": "peerd"}
+        cluster.api.put(peerd)
+    shutil.rmtree("west")  # as in a pipeline that has always generated into an empty folder
+    succeed(meshes, CENTRAL)
+    assert (places(), places("west/peerd.yaml")) == ({(None, "default")}, {("argocd", "default")})
+
+
+def test_an_edited_namespace_and_project_stay(meshes):
+    text = (NINTH / "central/east/peerd.yaml").read_text().replace("project: default", "project: mesh")
+    Path("east").mkdir()
+    Path("east/peerd.yaml").write_text(text.replace("namespace: argocd", "namespace: openshift-gitops"))
+    succeed(meshes, CENTRAL)
+    assert places() == {("openshift-gitops", "mesh")}
 
 
 def test_a_card_in_the_folder_is_not_taken_for_such_a_file(meshes):
