@@ -3,10 +3,11 @@
 import json
 import os
 import re
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import mkdtemp
 
-from tests.real import istio, sample
+from tests.real import faults, istio, sample
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm, releases
 from tests.real.joined import host_names
@@ -52,6 +53,10 @@ class Team:
         """
         bare = [cluster for cluster in self.clusters if "ztunnel" not in releases(cluster)]
         at_once(self.install_istio, bare)
+        if self.is_flat:
+            labels = (cluster.get("namespace", SYSTEM)["metadata"]["labels"] for cluster in self.clusters)
+            networks = {each.get("topology.istio.io/network") for each in labels}
+            assert networks == {"flat"}, f"FLAT=1 needs new clusters; these have the networks {networks}"
         at_once(self.open_shop, self.clusters)
 
     def install_istio(self, cluster):
@@ -98,6 +103,17 @@ class Team:
             for service, name in ((REMOTE, "ordinary name"), (NAMED, "global name")):
                 plans |= in_all_ways(cluster, [service], [self.west], [name], rate)
         return plans
+
+    @contextmanager
+    def west_cut_off(self):
+        """Let west's packets vanish. On a flat network, calls pass no gateway, so its Pods vanish too."""
+        with ExitStack() as stack:
+            fault = stack.enter_context(faults.cut_off(self.west, faults.VANISH, self.callers))
+            if self.is_flat:
+                running = self.west.items("pod", "--field-selector=status.phase=Running")
+                pods = [pod for pod in running if "deletionTimestamp" not in pod["metadata"]]
+                fault = stack.enter_context(faults.vanished(self.west, pods))
+            yield fault
 
     def run(self, text, source=ROOT, code=0):
         """Run commands with the peerd of the checkout *source*."""

@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager
 import pytest
 import yaml
 
-from tests.real import faults, sample
+from tests.real import sample
 from tests.real.clusters import NAMESPACE, at_once, until
 from tests.real.joined import applications
 from tests.real.joined.applications import CLIENTS
@@ -191,14 +191,9 @@ def _expect_the_guides_policy_to_hold(team, entry):
 
 
 def test_no_committed_row_is_missing_after_a_cut(replicated, tmp_path):
-    east, west, north = replicated.clusters
-    # On a flat network, calls do not pass the gateway.
-    called = [pod for pod in west.items("pod") if replicated.is_flat and pod["status"]["phase"] == "Running"]
+    east, west, _ = replicated.clusters
     with _under_writes(replicated, tmp_path):
-        with ExitStack() as cut:
-            cut.enter_context(faults.cut_off(west, faults.VANISH, [east, north]))
-            if called:
-                cut.enter_context(faults.vanished(west, called))
+        with replicated.west_cut_off():
             assert all(at_once(lambda host: applications.failure(east, host), ORDINARY))
             committed = _rows(west, "primary")
             assert all(_rows(east, pod) < committed for pod in REPLICAS)

@@ -6,7 +6,6 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.real import faults
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.joined import host_names, strict
 from tests.real.joined.explained import expect_explained
@@ -17,6 +16,8 @@ from tests.real.joined.waypoints import applied_in, guarded, waypoints
 from tests.real.operators import NEW_IMAGE, ROLES
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import EVERYWHERE, ordinary
+
+FLAT_SECONDS = 8 + 5  # for the probes of a peer's Pods (docs/reference/routing.md), and for istiod
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -73,11 +74,11 @@ def test_the_deny_of_a_peer_holds(team):
 
 
 def test_calls_leave_a_cluster_that_is_cut_off(team, spread):
-    east, west, north = team.clusters
-    promised = documented_costs()["a peer's packets vanish"].direct
+    east, _, north = team.clusters
+    promised = FLAT_SECONDS if team.is_flat else documented_costs()["a peer's packets vanish"].direct
     with streaming({"east": spread}) as streams:
         expect_explained(team, streams.plans)
-        with faults.cut_off(west, faults.VANISH, [east, north]) as fault:
+        with team.west_cut_off() as fault:
             time.sleep(promised + 10)
             shop.expect_routed(east, spread.service, contexts(east, north))
             expect_explained(team, {"without west": spread._replace(answers=contexts(east, north))})
