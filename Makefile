@@ -69,7 +69,7 @@ test-newest: $(STAMP)  ## start what users install, on each Python here, with th
 test-browser: $(STAMP)  ## open every view of the dashboard in Chromium, in every state of a peer and a path
 	PEERD_TEST_BROWSER=1 $(BIN)/pytest tests/integration/test_dashboard_states.py
 
-GUIDES := tests/e2e/test_guides.py
+GUIDES := tests/e2e/test_guides.py tests/e2e/test_guides_in_addon.py
 test-guides: $(STAMP) apiserver helm  ## run the guides' commands on two installed clusters; too slow for `make test`
 	$(BIN)/pytest $(GUIDES)
 

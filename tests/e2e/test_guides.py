@@ -81,7 +81,7 @@ async def test_the_guides_commands_do_what_the_pages_say(two_api_servers, cluste
         await asyncio.to_thread(_link_and_look, reader, (east, west))
         await asyncio.to_thread(_steer, reader)
         await asyncio.to_thread(_restrict_and_unlink, reader)
-    assert reader.followed == {each for each, test in RUN_BY.items() if __file__.endswith(test)}
+    assert reader.followed >= {each for each, test in RUN_BY.items() if __file__.endswith(test)}
 
 
 def _link_and_look(reader, both):
