@@ -12,6 +12,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import TAKEOVER
 from peerd.model.problems.addon import AddonProblem as Addon
 from peerd.model.problems.network_policies import NetworkPolicyProblem
+from peerd.model.problems.subsets import SubsetProblem
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.routing import Reason
 
@@ -52,6 +53,13 @@ def obstacles(service: Service, home: View) -> list[Diagnostic]:
     has_peers = any(share.link for share in home.served.shares)
     is_local = not has_peers and name.is_ordinary(service.hostname, home)
     return [problem for problem in problems if is_local and problem.field == TAKEOVER.field]
+
+
+def choosing_peers(service: Service, home: View) -> list[str]:
+    """Return the called clusters, if in each of them the owner's route chooses a subset's version again."""
+    found = (to for to in _problems(service, home) if to.code == SubsetProblem.SubsetChosenByPeer.code)
+    called = {to.cluster for to in home.served.shares if to.called and (to.link or to.weight)}
+    return sorted(called) if called <= {cluster for to in found for cluster in to.clusters} else []
 
 
 def passes_waypoint(caller: Caller, service: Service, home: View, far: View) -> bool:

@@ -237,11 +237,26 @@ class _Trace:
         service = view.records.service(Call(backend.host, namespace=called.namespace))
         ready = () if service is None else view.records.ready(service)
         is_remote = view is not self._home and bool(ready) and not any(map(view.owns, ready))
-        if service is None or backend.subset or (service != called and is_remote):
+        if service and backend.subset and (clusters := self._choosing_peers(view, proxy, service)):
+            text = (
+                f"{backend} fails over to the waypoint of {listed(clusters)}, whose route chooses the version"
+            )
+            yield view.step(StepKind.WAYPOINT, Result.WARNING, text, share=share)
+            yield from self._onward(view, proxy, service, share)
+        elif service is None or backend.subset or (service != called and is_remote):
             text = f"the request is not followed to {backend}"
             yield view.step(StepKind.PODS, Result.UNKNOWN, text, f"explain {backend.host}", share)
         else:
             yield from self._onward(view, proxy, service, share)
+
+    def _choosing_peers(self, view: View, proxy: Caller, service: Service) -> list[str]:
+        """Return the clusters whose waypoints get all requests that our *proxy* sends to a subset."""
+        clusters = addon.choosing_peers(service, view) if view is self._home else []
+        known = filter(None, map(self._others.get, clusters))
+        passes = any(
+            (its := far.same(service)) and addon.passes_waypoint(proxy, its, view, far) for far in known
+        )
+        return [] if passes else clusters
 
     def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Step]:
         """Istiod gives an ordinary name the endpoints of other clusters only while it has none here."""

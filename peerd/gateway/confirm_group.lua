@@ -4,6 +4,7 @@
 
 function envoy_on_response(handle)
   local headers = handle:headers()
+  if headers:get(GROUP_HEADER) == ROUTE_CHOOSES then return end -- it may come before our peerd hears of the change
   local chosen = "," .. (headers:get(GROUP_HEADER) or "") .. ","
   for term in (handle:metadata():get(GROUP_HEADER) or ""):gmatch("[^,]+") do
     if not chosen:find("," .. term .. ",", 1, true) then headers:replace(":status", "503") end

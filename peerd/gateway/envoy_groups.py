@@ -1,7 +1,7 @@
 """Lets a tunnel ask an east-west gateway for one group of a Service's Pods (docs/internals/subsets.md).
 
-The routes choose the Envoy cluster as for any tunnel, and the group only narrows that cluster's endpoints. So
-it opens no way past a waypoint or `export-to`. The answer names the group of the Pod that was chosen.
+The group narrows the endpoints of the Envoy cluster that the routes have chosen. Behind a waypoint,
+watch_tunnel.lua chooses that cluster. The answer names the group of the Pod that was chosen.
 """
 
 from functools import lru_cache
@@ -12,6 +12,9 @@ from peerd.model.pod_groups import wider_selectors
 
 GROUP_HEADER = "x-peerd-group"
 """In a request, the selector that the Pod must match. In the answer, the selector of the Pod's group."""
+
+ROUTE_CHOOSES = "*"
+"""The answer if the tunnel has entered a waypoint whose own route chooses a subset."""
 
 _BALANCER, _OWN, _KEY = "envoy.lb", "peerd", "group"
 _Subsets = pb.Cluster.LbSubsetConfig
@@ -37,10 +40,9 @@ def read_group() -> pb.Filter:
 
 
 def chosen_group() -> pb.HeaderValueOption:
-    """Return the response header with the group of the Pod to which a tunnel leads."""
-    return pb.HeaderValueOption(
-        header=pb.HeaderValue(key=GROUP_HEADER, value=f"%UPSTREAM_METADATA({_OWN}:{_KEY})%")
-    )
+    """Return the response header with the group of the Pod to which a tunnel leads, or ROUTE_CHOOSES."""
+    value = f"%UPSTREAM_METADATA({_OWN}:{_KEY})%%DYNAMIC_METADATA({_OWN}:{_KEY})%"
+    return pb.HeaderValueOption(header=pb.HeaderValue(key=GROUP_HEADER, value=value))
 
 
 @lru_cache

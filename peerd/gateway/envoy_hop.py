@@ -14,7 +14,7 @@ from peerd import limits
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_clusters import CONNECTION_WINDOW, speak_http
-from peerd.gateway.envoy_groups import GROUP_HEADER
+from peerd.gateway.envoy_groups import GROUP_HEADER, ROUTE_CHOOSES
 from peerd.gateway.envoy_hop_routes import (
     CLOSED_HEADER,
     CONFIRM_FILTER,
@@ -93,7 +93,9 @@ def encode_hop_listener(listener: GatewayListener) -> Resource:
         return encode_chains(listener, [hbone_chain(manager, ROUTE_NAME)])
     manager.early_header_mutation_extensions.append(set_headers({PORT_HEADER: str(listener.port)}))
     headers = {"GROUP_HEADER": GROUP_HEADER, "IDENTITY_HEADER": CALLER_HEADER, "CLOSED_HEADER": CLOSED_HEADER}
-    source = pb.Lua(default_source_code=script("confirm_group", "close_peers", **headers))
+    source = pb.Lua(
+        default_source_code=script("confirm_group", "close_peers", ROUTE_CHOOSES=ROUTE_CHOOSES, **headers)
+    )
     confirm = pb.Filter(
         name=CONFIRM_FILTER, typed_config=packed("extensions.filters.http.lua.v3.Lua", source)
     )

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from urllib.parse import quote
 
 from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway.envoy_groups import GROUP_HEADER, ROUTE_CHOOSES
 from peerd.gateway.envoy_packing import packed, resource
 from peerd.gateway.envoy_routes import add_script, audience_lists, refusal, script
 from peerd.limits import GATEWAY_WITHDRAWN, hit
@@ -78,6 +79,10 @@ def encode_rules(
         rules |= {f"hop/{identity}/{issuer}": "" for identity, issuer in cluster.hops}
         if same := ",".join(cluster.same_policies):
             rules |= {f"same/{cluster.authority}/{identity}": same for identity in cluster.waypoints}
+        if cluster.subset_way:
+            rules[f"subsets/{cluster.authority}"] = cluster.subset_way
+        if cluster.has_no_policy:
+            rules[f"no-policy/{cluster.authority}"] = ""
         for caller in cluster.refused:
             key = f"{cluster.authority}/{caller.identity}"
             if caller.is_foreign:
@@ -115,7 +120,14 @@ def watch_tunnels(manager: pb.HttpConnectionManager, *, inbound: bool) -> None:
     """Add the filter that judges open tunnels. Those that leave the cluster end only by revocation."""
     direction = "inbound" if inbound else "outbound"
     source = script(
-        "caller_issuer", "read_rules", "local_egress", "watch_tunnel", RULES_FILE=RULES, DIRECTION=direction
+        "caller_issuer",
+        "read_rules",
+        "local_egress",
+        "watch_tunnel",
+        RULES_FILE=RULES,
+        DIRECTION=direction,
+        GROUP_HEADER=GROUP_HEADER,
+        ROUTE_CHOOSES=ROUTE_CHOOSES,
     )
     config = packed("extensions.filters.http.lua.v3.Lua", pb.Lua(default_source_code=source))
     manager.http_filters.insert(0, pb.Filter(name=RULES, typed_config=config))

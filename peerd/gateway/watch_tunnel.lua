@@ -13,15 +13,18 @@ end
 
 -- What happens to a tunnel of a peer's waypoint, by its identity and its CA (past_waypoints.py).
 -- A local hop shows its own certificate, and names the waypoint. Nobody else may name one.
-local PASSES, ENTERS, HIDES_CALLERS, MAY_CIRCLE = 1, 2, 3, 4
-local function way_of(handle, rules, tunnel, now)
+local PASSES, ENTERS, HIDES_CALLERS, MAY_CIRCLE, TO_GROUP, BY_ROUTE = 1, 2, 3, 4, 5, 6
+local function way_of_waypoint(handle, rules, tunnel, now)
   local identity = handle:streamInfo():downstreamSslConnection():uriSanPeerCertificate()[1] or ""
   local key = PAST_WAYPOINT .. tunnel.authority .. "/" .. (tunnel.named or identity)
   local granted, same = rules[key], rules["same/" .. key]
   if not granted and not same and not is_foreign(rules, key, now) then return ENTERS end
   local is_known, issuer = pcall(issuer_of, handle)
   if not is_known then return HIDES_CALLERS end
-  if tunnel.named and not rules["hop/" .. identity .. "/" .. issuer] then return HIDES_CALLERS end
+  if tunnel.named and not rules["hop/" .. identity .. "/" .. issuer] then
+    if not tunnel.has_group then return HIDES_CALLERS end
+    granted, same = nil, nil -- subsets always come through a gateway, also from a cluster that exports nothing
+  end
   local has_our_policies = (same or ""):find(issuer, 1, true)
   if (granted or ""):find(issuer, 1, true) then return PASSES, has_our_policies end
   if rules["hides/" .. key .. "/" .. issuer] then return HIDES_CALLERS end
@@ -32,14 +35,36 @@ local function way_of(handle, rules, tunnel, now)
   return ENTERS, has_our_policies
 end
 
+local function is_chosen(handle, rules, tunnel)
+  local issuers = rules[rules["chosen/" .. tunnel.authority] or "importers"]
+  if not issuers then return true end
+  local is_known, issuer = pcall(issuer_of, handle)
+  return is_known and issuers:find(issuer, 1, true)
+end
+
+local function subset_way(rules, tunnel)
+  return rules["subsets/" .. PAST_WAYPOINT .. tunnel.authority]
+end
+
+-- Our waypoint is in no group. So a tunnel for a subset that just ENTERS it is refused (subset_ways.py).
+local function way_of(handle, rules, tunnel, now)
+  local way, skips_no_policy = ENTERS, nil
+  if tunnel.is_waypoint then way, skips_no_policy = way_of_waypoint(handle, rules, tunnel, now) end
+  if way ~= ENTERS or not tunnel.has_group then return way, skips_no_policy end
+  if subset_way(rules, tunnel) == "waypoint" then way = BY_ROUTE end
+  if subset_way(rules, tunnel) == "pods" and is_chosen(handle, rules, tunnel) then way = TO_GROUP end
+  return way, skips_no_policy or rules["no-policy/" .. PAST_WAYPOINT .. tunnel.authority]
+end
+
 -- A waypoint reuses its tunnel, so the old way would last. But a fail-over may finish its requests.
 -- If only routes have changed, the waypoint gets time to close the tunnel itself, between two requests.
 local CLOSE_SECONDS = 30
 local function has_other_way(handle, rules, tunnel, now)
-  local way, has_our_policies = way_of(handle, rules, tunnel, now)
-  local differs = way ~= tunnel.way and not (way == MAY_CIRCLE and tunnel.way == ENTERS)
+  if tunnel.way == BY_ROUTE and subset_way(rules, tunnel) ~= "waypoint" then return true end -- any version could answer
+  local way, skips_no_policy = way_of(handle, rules, tunnel, now)
+  local differs = way ~= tunnel.way and not (way == MAY_CIRCLE and (tunnel.way == ENTERS or tunnel.way == BY_ROUTE))
   tunnel.differs_since = differs and (tunnel.differs_since or now)
-  return differs and (not has_our_policies or now - tunnel.differs_since >= CLOSE_SECONDS)
+  return differs and (not skips_no_policy or now - tunnel.differs_since >= CLOSE_SECONDS)
 end
 
 local function reason_to_end(handle, tunnel, now)
@@ -52,8 +77,7 @@ local function reason_to_end(handle, tunnel, now)
   if DIRECTION ~= "inbound" then return end -- the gateway of the other cluster judges the rest
   local has_grant = tunnel.way == PASSES and not tunnel.differs_since -- it outlasts a closed port
   if rules["withdrawn/" .. tunnel.authority] and not has_grant then return "not-exported" end
-  local issuers = rules[rules["chosen/" .. tunnel.authority] or "importers"]
-  if issuers and not issuers:find(issuer_of(handle), 1, true) then return "cluster-not-chosen" end
+  if not is_chosen(handle, rules, tunnel) then return "cluster-not-chosen" end
   if changed then return changed end
   if is_drained(rules, tunnel.opened, now) then return "drained" end
 end
@@ -65,12 +89,17 @@ function envoy_on_request(handle)
   if age then -- the tunnels of a pool should not all end at once
     headers:replace("x-envoy-upstream-stream-duration-ms", ("%.0f"):format(age * math.random(800, 1000)))
   end
-  if DIRECTION == "inbound" and headers:get("x-istio-source") == "waypoint" then
+  local source = DIRECTION == "inbound" and headers:get("x-istio-source")
+  tunnel.is_waypoint, tunnel.has_group = source == "waypoint", source and headers:get(GROUP_HEADER) ~= nil
+  if tunnel.is_waypoint or tunnel.has_group then
     tunnel.named = (headers:get(CALLER_HEADER) or ""):match("^[^,]+")
     tunnel.way = way_of(handle, current_rules(opened), tunnel, opened)
   end
-  if tunnel.way and tunnel.way ~= ENTERS then
-    local verdict = tunnel.way == PASSES and "past_waypoint" or "waypoint_refused"
+  if tunnel.way == BY_ROUTE then
+    headers:remove(GROUP_HEADER)
+    handle:streamInfo():dynamicMetadata():set(NAMESPACE, "group", ROUTE_CHOOSES)
+  elseif tunnel.way and tunnel.way ~= ENTERS then
+    local verdict = (tunnel.way == PASSES or tunnel.way == TO_GROUP) and "past_waypoint" or "waypoint_refused"
     handle:streamInfo():dynamicMetadata():set(NAMESPACE, verdict, true)
     headers:replace(CLUSTER_HEADER, PAST_WAYPOINT .. tunnel.authority) -- Envoy then chooses the route again
   end

@@ -144,6 +144,13 @@ class LocalEgress(Record, frozen=True):
     peers: tuple[str, ...]  # the CAs of the callers that are not ours
 
 
+class SubsetWay(StrEnum):
+    """Where a tunnel for a subset goes if its caller has no grant. watch_tunnel.lua reads these values."""
+
+    PODS = "pods"
+    WAYPOINT = "waypoint"
+
+
 class GatewayCluster(Record, frozen=True):
     """A name that workloads in other clusters can call."""
 
@@ -162,6 +169,8 @@ class GatewayCluster(Record, frozen=True):
     hops: tuple[tuple[str, str], ...] = ()  # likewise: identity and CA of each hop that may name its caller
     # Likewise: the CAs of the waypoints that would skip no policy of ours. Their way may change slowly.
     same_policies: tuple[str, ...] = ()
+    subset_way: SubsetWay | None = None  # likewise
+    has_no_policy: bool = False  # likewise: the way of all tunnels for subsets may change slowly
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):

@@ -50,6 +50,13 @@ class PodGroups(Record, frozen=True):
 NO_GROUPS = PodGroups()
 
 
+class SubsetWays(Record, frozen=True):
+    """Where a gateway leads a tunnel that asks for a group behind a waypoint, if its caller has no grant."""
+
+    past_waypoint: bool = False  # to the group, because the waypoint has no rule for the service
+    by_route: tuple[str, ...] = ()  # for each of these `<host>:<port>`, the waypoint's route chooses a subset
+
+
 def selector_of(labels: Mapping[str, str], keys: Iterable[str]) -> str:
     """Return the selector for Pods that agree with *labels* in all *keys*, such as `!track,version=v1`."""
     return ",".join(f"{key}={labels[key]}" if key in labels else f"!{key}" for key in sorted(keys))

@@ -6,6 +6,7 @@ from functools import reduce
 from hashlib import sha256
 from operator import or_
 
+from peerd.model.pod_groups import SubsetWays
 from peerd.model.record import Record
 from peerd.model.route_outline import RouteOutline
 
@@ -95,6 +96,7 @@ class Protection(Record, frozen=True):
     outline: RouteOutline | None = None  # of the objects behind `traffic_digests`; None: not told
     routed_hosts: tuple[str, ...] = ()  # it has no ready Pod; its capacity is that of these hosts' backends
     routed_in_part: bool = False  # some requests for these hosts may find no endpoint
+    subset_ways: SubsetWays | None = None  # None: subsets need a grant
 
     @property
     def meaning(self) -> int:

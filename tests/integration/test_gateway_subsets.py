@@ -2,10 +2,11 @@
 
 import asyncio
 import time
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 
 import pytest
 from cryptography import x509
+from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
 from peerd.gateway.envoy_groups import GROUP_HEADER
@@ -19,6 +20,7 @@ from peerd.model.gateway_config import (
     GatewayCluster,
     GatewayListener,
     ListenerKind,
+    SubsetWay,
 )
 from peerd.model.hop import HopCallers, HopTarget
 from peerd.model.subset_addresses import FIRST_SUBSET_PORT, SubsetRoute
@@ -58,7 +60,10 @@ def _resources(gateway, issuer, refusals):
 
 @asynccontextmanager
 async def running(folder, admitted="", refusals=None):
-    """Yield a function that opens some tunnels, and returns the Pods that answer, or a refusal's status."""
+    """Yield a function that opens some tunnels, and returns the Pods that answer, or a refusal's status.
+
+    Its `change` replaces fields of the waypoint's grant, and its `opened` returns one tunnel to GUARDED.
+    """
     block = address_block()
     addresses = {name: f"{block}.{10 + number}" for number, name in enumerate(PODS)}
     *pods, waypoint = addresses.values()
@@ -85,9 +90,11 @@ async def running(folder, admitted="", refusals=None):
     async with AsyncExitStack() as stack:
         for name, address in addresses.items():
 
-            def answer(_reader, writer, name=name):
-                stack.callback(writer.close)
-                writer.write(name.encode())
+            async def answer(reader, writer, name=name):
+                with closing(writer), suppress(ConnectionError):
+                    writer.write(name.encode())
+                    while data := await reader.read(4):
+                        writer.write(data)
 
             await stack.enter_async_context(await asyncio.start_server(answer, address, 15008))
         await stack.enter_async_context(gateway.running())
@@ -98,7 +105,21 @@ async def running(folder, admitted="", refusals=None):
             waypoints=(WAYPOINT,),
             hops=((GATEWAY_IDENTITY, issuer),),
         )
-        await gateway.load_rules(encode_rules((), None, {}, (), (), past_waypoints=[grant]))
+
+        async def change(importers=None, **fields):
+            await gateway.load_rules(
+                encode_rules((), importers, {}, (), (), past_waypoints=[replace(grant, **fields)])
+            )
+
+        async def opened(caller):
+            headers = {"x-istio-source": "waypoint" if caller == WAYPOINT else "gateway"}
+            call = (gateway.hbone[0], STABLE), shown[caller], GUARDED, headers
+            tunnel = await stack.enter_async_context(hand_made.open_tunnel(*call))
+            await tunnel.read()
+            return tunnel
+
+        await change()
+        reached.change, reached.opened, reached.issuer = change, opened, issuer
         yield reached
     assert "script log" not in gateway.log.read_text()
 
@@ -122,6 +143,46 @@ async def test_a_group_opens_no_way_past_a_waypoint_or_export_to(tmp_path):
         assert await reached(FOR_WAYPOINT, GUARDED) == {"v10"}
         assert await reached(FOR_WAYPOINT, GUARDED, INGRESS) == {"wp"}
         assert (await reached(STABLE, OURS), await reached(STABLE, THEIRS)) == ({"v1"}, 503)
+
+
+async def survives(tunnel):
+    """The gateway judges a tunnel when it sends in a new second, and ends it by spoiling its data."""
+    await asyncio.sleep(1.1)
+    await tunnel.write(b"ping")
+    return await tunnel.read() == b"ping"
+
+
+async def test_without_its_grant_a_tunnel_enters_a_waypoint_only_while_that_chooses_a_version(tmp_path):
+    async with running(tmp_path) as reached:
+        granted, other_routes = (
+            await reached.opened(WAYPOINT),
+            {"audience": None, "same_policies": (reached.issuer,)},
+        )
+        await reached.change(subset_way=SubsetWay.WAYPOINT)
+        assert (await reached(STABLE, GUARDED), await reached(STABLE, GUARDED, INGRESS)) == ({"v1"}, {"wp"})
+        await reached.change(subset_way=SubsetWay.WAYPOINT, hops=())
+        assert await reached(STABLE, GUARDED) == {"wp"}, "an unknown gateway cannot use a grant"
+        await reached.change(subset_way=SubsetWay.WAYPOINT, **other_routes)
+        assert await reached(STABLE, GUARDED) == await reached(GONE, GUARDED) == {"wp"}
+        entered = await reached.opened(WAYPOINT)
+        assert await survives(granted)
+        await reached.change(subset_way=SubsetWay.WAYPOINT, same_policies=(reached.issuer,))
+        assert await survives(entered)
+        await reached.change(**other_routes)
+        assert (await reached(STABLE, GUARDED), await survives(entered)) == (503, False)
+
+
+async def test_a_group_passes_a_waypoint_without_rules_until_its_first_policy(tmp_path):
+    async with running(tmp_path) as reached:
+        await reached.change(Audience(own_issuer="b" * 64), subset_way=SubsetWay.PODS)
+        assert await reached(STABLE, GUARDED, INGRESS) == 503
+        await reached.change(subset_way=SubsetWay.PODS, has_no_policy=True)
+        assert [await reached(to, GUARDED, INGRESS) for to in (STABLE, GONE, 15008)] == [{"v1"}, 503, {"wp"}]
+        tunnel = await reached.opened(INGRESS)
+        await reached.change(subset_way=SubsetWay.WAYPOINT, has_no_policy=True)
+        assert await survives(tunnel), "a first route leaves the caller time to reconnect"
+        await reached.change()
+        assert (await reached(STABLE, GUARDED, INGRESS), await survives(tunnel)) == (503, False)
 
 
 async def test_only_callers_of_our_own_ca_may_use_an_address(tmp_path):

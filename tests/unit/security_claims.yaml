@@ -362,6 +362,9 @@ hop-waypoints:
 subset-narrows:
   - tests/integration/test_gateway_subsets.py::test_a_group_opens_no_way_past_a_waypoint_or_export_to
   - tests/integration/test_gateway_subsets.py::test_only_callers_of_our_own_ca_may_use_an_address
+subset-past-waypoint:
+  - tests/integration/test_gateway_subsets.py::test_a_group_passes_a_waypoint_without_rules_until_its_first_policy
+  - tests/unit/derive/test_subset_failover.py::test_a_waypoints_first_rule_closes_the_way_past_it_before_the_caller_knows
 subset-labels:
   - tests/unit/derive/test_subsets.py::test_only_version_and_the_harmless_keys_of_the_owners_subsets_leave_a_cluster
 subset-peer-labels:

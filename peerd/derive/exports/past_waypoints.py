@@ -13,6 +13,8 @@ A waypoint that comes through a local hop is judged in the same way: that cluste
 waypoint comes back through our hop when a peer fails, and passes too.
 
 Grants last while our waypoint is down. A peer's waypoint that stands in for it may have no other Pods.
+
+subset_ways.py says where the tunnels for subsets go without a grant.
 """
 
 from collections.abc import Iterable, Iterator
@@ -26,6 +28,7 @@ from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.exports.foreign_waypoints import ForeignWaypoints
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.owners_rules import OwnersRules
+from peerd.derive.exports.subset_ways import OwnSubsetWays
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.gateways.gateway_endpoints import Member, places
 from peerd.derive.imports.imported_services import Import
@@ -38,7 +41,14 @@ from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.audience import Audience
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, PeerInfo, PeerView
-from peerd.model.gateway_config import PAST_WAYPOINT, GatewayCluster, GatewayEndpoints, RefusedWaypoint
+from peerd.model.gateway_config import (
+    PAST_WAYPOINT,
+    GatewayCluster,
+    GatewayEndpoints,
+    RefusedWaypoint,
+    SubsetWay,
+)
+from peerd.model.pod_groups import SubsetWays
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.protection import grant_for
 from peerd.model.record import Record
@@ -52,10 +62,13 @@ class _Passage(Record, frozen=True):
     grants: dict[str, tuple[int, ...]]  # by `<namespace>/<name>`
     returns: dict[str, bool]  # likewise
     last_callers: dict[str, frozenset[str]]  # likewise
+    subset_ways: dict[str, SubsetWays]  # likewise
 
 
 class PastWaypoints:
     """Envoy clusters and endpoints, by name, for the services that have a waypoint here and in a peer.
+
+    A service with groups of Pods needs no waypoint in a peer.
 
     *hop* has a record while we have a local hop. Then a waypoint here is enough, and `returns` has the
     services whose own waypoint may pass. `last_callers` has the services whose waypoint is down, each with
@@ -85,8 +98,12 @@ class PastWaypoints:
         self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
         self._our_hop = engine.derive("identity of our hop", hop, self._own_gateway)
         self._foreign = ForeignWaypoints(engine, names, exports)
+        self._subsets = OwnSubsetWays(given, exports)
         guarded = engine.derive_many(
-            "services with a way past", names.scoped, self._own, joined=(self._imports, self._foreign.refused)
+            "services with a way past",
+            names.scoped,
+            self._own,
+            joined=(self._imports, self._foreign.refused, exports.groups.keys),
         )
         self._pods = engine.index_parts(
             "Pods behind two waypoints", given.workloads, _names_of, by_service, wanted=guarded
@@ -99,6 +116,7 @@ class PastWaypoints:
         self.grants = engine.derive_many("grants to waypoints", table, lambda _c, _k, way: way.grants)
         self._digests = engine.derive("digests of routes", names.scoped, self._traffic_digests)
         self.returns = engine.derive_many("ways back from the hop", table, lambda _c, _k, way: way.returns)
+        self._subset_ways = engine.derive_many("ways of subsets", table, lambda _c, _k, way: way.subset_ways)
         self.last_callers = engine.derive_many(
             "ways past dead waypoints", table, lambda _c, _k, way: way.last_callers
         )
@@ -109,7 +127,7 @@ class PastWaypoints:
         """Return *offers* with their grants and refusals."""
         equal = self._names.rollouts.counted_equal
         joined = self.grants, self._digests, self.last_callers, self._refusing, equal, self._foreign.announced
-        return engine.derive("offers with grants", offers, self._offer, joined=joined)
+        return engine.derive("offers with grants", offers, self._offer, joined=(*joined, self._subset_ways))
 
     def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
         equal = ctx.same(self._names.rollouts.counted_equal) or ()
@@ -132,6 +150,7 @@ class PastWaypoints:
             only_by_grant=ctx.same(self.last_callers) is not None,
             traffic_digests=digests,
             outline=outline if self._announces else None,
+            subset_ways=ctx.same(self._subset_ways),
         )
         return replace(offer, protection=told)
 
@@ -151,8 +170,8 @@ class PastWaypoints:
         return _gateway_of(ctx.get(self._info, ONLY))
 
     def _own(self, ctx: Context, _service: str, scoped: ScopedService) -> dict[str, ScopedService]:
-        imports = ctx.same(self._imports)
-        is_needed = scoped.waypoint and (imports or ctx.get(self._our_hop, ONLY))
+        imports, has_groups = ctx.same(self._imports), ctx.same(self._exports.groups.keys)
+        is_needed = scoped.waypoint and (imports or has_groups or ctx.get(self._our_hop, ONLY))
         return {scoped.info.key: scoped} if is_needed or ctx.same(self._foreign.refused) else {}
 
     def _passage(self, ctx: Context, key: str, scoped: ScopedService) -> _Passage | None:
@@ -198,7 +217,7 @@ class PastWaypoints:
         else:
             audience = Audience(audience.clusters)
         grants = sorted(grant_for(cluster, identity) for cluster in audience.names for identity in waypoints)
-        way = _Passage({}, {}, {}, {export.resource_name: tuple(grants)}, {}, {})
+        way = _Passage({}, {}, {}, {export.resource_name: tuple(grants)}, {}, {}, {})
         if self._announces and grants and reached and self._exports.is_waypoint_down(ctx, scoped.info):
             way.last_callers[export.resource_name] = frozenset(
                 peer.origin.peer
@@ -237,6 +256,32 @@ class PastWaypoints:
                     same_policies=tuple(peer.issuer for peer in harmless),
                     refused=tuple(caller for caller in refused if caller.hides_callers or sends_on),
                 )
+        return self._with_subsets(ctx, way, scoped, export, None if wall else [pod for pod, _ in reached])
+
+    def _with_subsets(
+        self,
+        ctx: Context,
+        way: _Passage,
+        scoped: ScopedService,
+        export: FederatedService,
+        pods: list[Workload] | None,
+    ) -> _Passage:
+        """Add where the tunnels for subsets go. *pods* is None if our gateway may not call them."""
+        if not scoped.waypoint or not export.groups.keys:
+            return way
+        is_open = pods is not None and self._subsets.skips_no_policy(ctx, scoped.info, pods)
+        ways = self._subsets.of(ctx, scoped, export, may_pass=is_open and self._announces)
+        if ways != SubsetWays():
+            way.subset_ways[export.resource_name] = ways
+        usual = SubsetWay.PODS if ways.past_waypoint else None
+        for authority in (
+            f"{host}:{to.number}" for host in export.open_hosts() for to in export.open_ports()
+        ):
+            name, chosen = (
+                PAST_WAYPOINT + authority,
+                SubsetWay.WAYPOINT if authority in ways.by_route else usual,
+            )
+            way.clusters[name] = replace(way.clusters[name], subset_way=chosen, has_no_policy=is_open)
         return way
 
     def _hops(self, ctx: Context, imports: list[Import]) -> Iterator[tuple[str, str]]:

@@ -145,6 +145,7 @@ class Spreading:
         settings = replace(settings, selects_zones=selects_zones, owner="")
         for each in subsets.peers:
             behind, cluster = _behind([each.peer]), each.peer.cluster
+            behind = behind._replace(generation=behind.generation + (each.waypoint.way or ""))
             for member in each.members:
                 if member.address is not None:
                     group = replace(name, serves_locally=name.serves_locally and member.has_local_equal)

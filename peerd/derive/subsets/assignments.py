@@ -23,8 +23,9 @@ from peerd.derive.subsets.callers import SubsetCallers
 from peerd.derive.subsets.egress import SubsetEgress
 from peerd.derive.subsets.obstacles import SubsetObstacles
 from peerd.derive.subsets.records import Member, Obstacle, PeerMembers, SubsetAssignment
+from peerd.limits import SUBSET_GROUPS, SUBSET_LABELS
 from peerd.model.address import Port, Workload, WorkloadStatus
-from peerd.model.pod_groups import PodGroup, labels_in, selector_of, wider_selectors
+from peerd.model.pod_groups import PodGroup, PodGroups, labels_in, may_share, selector_of, wider_selectors
 from peerd.model.routing import Reason
 
 # Only its health, a drain or steering keeps calls from a peer with one of these reasons.
@@ -103,8 +104,10 @@ class SubsetAssignments:
         routed = set() if name.override_routes or name.preference.stays_on_node else judge.routed_subsets()
         for subset in name.subsets:
             has_endpoint = subset in local or any(to.weight for peer in peers for to in peer.of(subset))
-            if subset.name in routed and not has_endpoint:
-                chosen = self._last_resort(ctx, key, subset, peers)
+            if not has_endpoint:
+                # Where the whole Service enters a peer's waypoint anyway, no route has to ask for that.
+                free = [to for to in peers if subset.name in routed or any(m.part for m in to.of(subset))]
+                chosen = self._last_resort(ctx, key, subset, free) if free else set()
                 peers = [_with_subset(to, subset) if to.peer.link in chosen else to for to in peers]
         has_others = name.is_ordinary or name.serves_locally or any(peer.is_direct for peer in whole.peers)
         if judge.named and not has_others:
@@ -140,7 +143,8 @@ class SubsetAssignments:
 
         Until a route names a subset, the groups only reserve their addresses, so that it need not wait.
         """
-        announced, of_peer = peer.facts.imported.service.groups, _worst(*judge.of_peer(peer))
+        announced, obstacles = peer.facts.imported.service.groups, list(judge.of_peer(peer))
+        of_peer, waypoint = _worst(*obstacles), judge.waypoint_way(peer)
         subsets = [subset for subset in name.subsets if subset.area.cluster in {"", peer.cluster}]
         keys = set(announced.keys).intersection(label_keys(subsets))
         is_spare = keys.isdisjoint(label_keys(subset for subset in subsets if subset.is_named))
@@ -156,6 +160,12 @@ class SubsetAssignments:
                 selector = next(filter(addresses.__contains__, fitting), exact)
                 groups[selector].append(group)
                 wanted |= {exact, selector}
+        follows_service = waypoint.all_enter and not name.serves_locally
+        for group in _absent_versions(subsets, announced) if waypoint.all_enter else ():
+            selector, is_spare = selector_of(dict(group.labels), keys.union(dict(group.labels))), False
+            wanted.add(selector)
+            if follows_service:
+                groups[selector].append(group)
         whole = _envoy_weight(name, peer)
         total = max(1, peer.ready_pods, sum(group.healthy for group in announced.groups))
         kinds, members = ctx.get(self._tables.exports.groups.kinds, name.service) or (), []
@@ -164,12 +174,15 @@ class SubsetAssignments:
             dropped = judge.of_network_policies(peer, address) if address else None
             obstacle = _worst(of_peer, dropped, self.addresses.obstacle(ctx, address, name.plan))
             shown = labels.freeze(labels_in(selector))
+            part = int(whole * pods / total + 0.5)
             member = Member(
                 labels=shown,
                 pods=pods,
-                weight=0 if obstacle else int(whole * pods / total + 0.5),
+                weight=0 if obstacle else part,
+                part=part if follows_service and not waypoint.missing_ports else 0,
                 address=address,
-                missing_ports=frozenset.intersection(*(frozenset(group.missing_ports) for group in equal)),
+                missing_ports=waypoint.missing_ports
+                | frozenset.intersection(*(frozenset(group.missing_ports) for group in equal)),
                 obstacle=obstacle,
                 has_local_equal=any(labels.contains(dict(pod), shown) for pod, _ in kinds),
                 keeps_locality=(peer.envoy.entry or peer.envoy).keeps_locality
@@ -180,9 +193,13 @@ class SubsetAssignments:
             members = _within_weight(members, whole, total)
         rest = max(0, whole - sum(member.weight for member in members))
         skipping = tuple(map(str, judge.skipping_routes(peer)))
-        needed = tuple(sorted(wanted)) if _is_possible(of_peer) else ()
+        needed = (
+            tuple(sorted(wanted))
+            if all(to.allows_last_resort or to.ends_in_failover for to in obstacles)
+            else ()
+        )
         return PeerMembers(
-            peer, tuple(members), rest, reserved, needed, judge.only_for(peer), skipping, is_spare
+            peer, tuple(members), rest, reserved, needed, judge.only_for(peer), skipping, is_spare, waypoint
         )
 
     def _last_resort(
@@ -191,15 +208,30 @@ class SubsetAssignments:
         """Return the links that serve a subset which none of the Service's usual clusters has.
 
         As for a whole Service, health and drains come first, then the order of `failover`, then distance.
+        But a peer that keeps the caller's version comes before one whose own route chooses again.
         """
         policy = ctx.get(self._tables.steering.table, key)
         order, ranks = policy.steering.failover if policy else (), {}
         for each in peers:
             peer, rank = each.peer, rank_of(each.peer.facts.imported)
             works = rank is not None and rank < BLOCKED and peer.route.reason in _MAY_BE_CALLED
+            enters, is_absent = each.waypoint.all_enter, not any(to.pods for to in each.of(subset))
+            if (
+                enters
+                and not peer.route.is_called
+                and peer.facts.imported.service.protection.refuses_waypoints
+            ):
+                continue  # the Service's status reports such refusals only for the peers that it calls
             if works and any(_is_possible(member.obstacle) for member in each.of(subset)):
                 place = order.index(peer.cluster) if peer.cluster in order else len(order)
-                ranks[peer.link] = rank, not peer.route.is_called, place, peer.has_lower_priority
+                ranks[peer.link] = (
+                    rank,
+                    enters,
+                    is_absent,
+                    not peer.route.is_called,
+                    place,
+                    peer.has_lower_priority,
+                )
         best = min(ranks.values(), default=None)
         return {link for link, rank in ranks.items() if rank == best}
 
@@ -223,10 +255,23 @@ def _within_weight(members: list[Member], weight: int, pods: int) -> list[Member
     return [replace(to, weight=to.weight - 1) if to in lighter else to for to in members]
 
 
+def _absent_versions(subsets: Sequence[LabelSubset], announced: PodGroups) -> list[PodGroup]:
+    """Return an empty group for each named subset that a peer does not run. Its waypoint can still answer."""
+    absent = {
+        subset.labels
+        for subset in subsets
+        if subset.is_named and len(subset.labels) <= SUBSET_LABELS.value
+        if all(may_share(*label) for label in subset.labels)
+        if not any(subset.selects(dict(group.labels)) for group in announced.groups)
+    }
+    return [PodGroup(each, 0) for each in sorted(absent)[: SUBSET_GROUPS.value - len(announced.groups)]]
+
+
 def _with_subset(peer: PeerMembers, subset: LabelSubset) -> PeerMembers:
-    """Give the members of *subset* the smallest weight, because requests without a subset get them too."""
+    """Give the members of *subset* their `part`, or else the smallest weight: other requests get them too."""
     chosen = {member for member in peer.of(subset) if _is_possible(member.obstacle)}
-    return replace(peer, members=tuple(replace(to, weight=1) if to in chosen else to for to in peer.members))
+    members = tuple(replace(to, weight=to.part or 1) if to in chosen else to for to in peer.members)
+    return replace(peer, members=members, rest=max(0, peer.rest - sum(to.part for to in chosen)))
 
 
 def _worst(*obstacles: Obstacle | None) -> Obstacle | None:

@@ -14,12 +14,17 @@ from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.derive.subsets.callers import SubsetCallers
 from peerd.derive.subsets.egress import SubsetEgress
-from peerd.derive.subsets.records import Obstacle, PeerMembers, SubsetAddress
+from peerd.derive.subsets.records import Obstacle, PeerMembers, SubsetAddress, WaypointWay
 from peerd.limits import MIRROR_PODS, NETWORK_POLICY_DROPS
 from peerd.model.bridge import Way
+from peerd.model.gateway_config import SubsetWay
 from peerd.model.keys import CLUSTER, INGRESS_USE_WAYPOINT
 
 _OTHER_PROBLEMS = "see the Service's other problems, in both clusters"
+_ROUTE_AT_WAYPOINT = (
+    "move the route to subsets to the Service's own waypoint. For an ingress gateway, then label the Service"
+    f" {INGRESS_USE_WAYPOINT}=true; with that label, Istio ignores the gateway's subset"
+)
 
 
 def routes_to_subsets(
@@ -80,22 +85,47 @@ class SubsetObstacles:
             yield from self._of_gateway(peer)
         own = self._own if name.serves_locally else None
         if own and waypoints and (cause := waypoints.standby_cause(self._ctx, own, imported, self._host)):
-            yield Obstacle(f"it stands by while the Service has a ready Pod here: {cause}", _OTHER_PROBLEMS)
+            yield Obstacle(
+                f"it stands by while the Service has a ready Pod here: {cause}",
+                _OTHER_PROBLEMS,
+                ends_in_failover=True,
+            )
 
     def skipping_routes(self, peer: PeerAssignment) -> list[TrafficObject]:
-        """Return the routes to subsets whose requests would have to enter the peer's waypoint."""
+        """Return the routes to subsets whose requests have no grant to pass the peer's waypoint."""
         routes = dict.fromkeys(route for route, _ in self._routes if peer.facts.imported.service.waypoint)
         return list(filter(self._skips_waypoint, routes))
+
+    def waypoint_way(self, peer: PeerAssignment) -> WaypointWay:
+        """Return the way that a peer announces for our Envoys without a grant (exports/subset_ways.py)."""
+        name, imported = self._name, peer.facts.imported
+        ways, is_alias = imported.service.protection.subset_ways, self._host in imported.aliases
+        for_all = not name.has_waypoint or not imported.grants_waypoint_of(name.cluster) or is_alias
+        if not imported.service.waypoint or not (for_all or self.skipping_routes(peer)):
+            return WaypointWay()
+        if ways is None or is_alias:
+            return WaypointWay(None, for_all)
+        if ways.past_waypoint:
+            return WaypointWay(SubsetWay.PODS, for_all)
+        routed = set(ways.by_route)
+        missing = frozenset(port for port in peer.envoy_ports if f"{self._host}:{port}" not in routed)
+        owners = self._from_owner([route for route, _ in self._routes])
+        # A global name's endpoint has all ports, and so has one that our waypoint uses by its grant.
+        needs_all = not name.is_ordinary if for_all else self._has_plain_ingress()
+        needed = missing if needs_all else {to.port for route, to in self._routes if route in owners}
+        if missing == peer.envoy_ports or missing & needed:
+            return WaypointWay(None, for_all)
+        return WaypointWay(SubsetWay.WAYPOINT, for_all, missing if for_all else frozenset())
 
     def only_for(self, peer: PeerAssignment) -> tuple[str, ...]:
         """Return our waypoint's identities, if all other callers must enter the peer's waypoint.
 
         Envoys use a group's endpoint also for requests to the whole Service, and these must go on working.
-        If the other callers want only subsets, they ask for the group too, and the peer refuses them.
+        If other callers want subsets, they ask for the group too, unless the peer would then refuse those.
         """
         if not peer.facts.imported.service.waypoint or self._own is None:
             return ()
-        if self.skipping_routes(peer) and not self._has_plain_ingress():
+        if self.skipping_routes(peer) and (self.waypoint_way(peer).way or not self._has_plain_ingress()):
             return ()
         return tuple(sorted(self._tables.exports.waypoint_identities(self._ctx, self._own)))
 
@@ -132,25 +162,24 @@ class SubsetObstacles:
         )
 
     def _of_waypoint(self, peer: PeerAssignment) -> Iterator[Obstacle]:
-        """Yield why requests would enter the peer's waypoint, which would choose the Pod again."""
-        name, imported = self._name, peer.facts.imported
-        if not imported.service.waypoint:
+        """Yield why the peer's waypoint keeps the subsets out, or makes the peer their last resort."""
+        found = self.waypoint_way(peer)
+        if found.for_all:
+            cause = "no equal waypoint of ours may pass its waypoint"
+            remedy = "give the Service the same waypoint, policies and routes in both clusters"
+        elif found.way is not SubsetWay.PODS and (routes := self._from_owner(self.skipping_routes(peer))):
+            cause, remedy = f"{routes[0]} skips our waypoint, and must enter the peer's", _ROUTE_AT_WAYPOINT
+        else:
             return
-        if (
-            not name.has_waypoint
-            or not imported.grants_waypoint_of(name.cluster)
-            or self._host in imported.aliases
-        ):
+        if found.way:
+            yield Obstacle(f"{cause}, so it is only a last resort", remedy, allows_last_resort=True)
+        else:
             yield Obstacle(
-                "requests must pass its waypoint, which would choose the version again",
-                "give the Service the same waypoint, policies and routes in both clusters, and call no alias",
-            )
-        elif routes := self._from_owner(self.skipping_routes(peer)):
-            yield Obstacle(
-                f"{routes[0]} skips our waypoint, so the peer's would choose the version again",
-                f"let the Service's own waypoint choose the subset; for an ingress gateway, label the Service"
-                f" {INGRESS_USE_WAYPOINT}=true",
-                allows_last_resort=not self._has_plain_ingress(),  # that route then fails either way
+                f"{cause}, which would choose the version again, and announces no route to subsets",
+                "give the peer's waypoint a route to subsets with ready Pods, for this name and its ports."
+                " Its peerd must be newer than 0.9, and the name must be no alias",
+                # A route that skips our waypoint then fails either way.
+                allows_last_resort=not found.for_all and not self._has_plain_ingress(),
             )
 
     def _of_gateway(self, peer: PeerAssignment) -> Iterator[Obstacle]:

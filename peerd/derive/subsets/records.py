@@ -8,6 +8,7 @@ from peerd.derive.routing.assignment import LoadAssignment, PeerAssignment
 from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.model.address import Locality, Workload
 from peerd.model.federation import NetworkGateway
+from peerd.model.gateway_config import SubsetWay
 from peerd.model.private_networks import PrivateNetwork
 from peerd.model.record import Record
 from peerd.model.subset_addresses import FIRST_SUBSET_PORT
@@ -37,6 +38,20 @@ class Obstacle(Record, frozen=True):
     remedy: str
     allows_last_resort: bool = False  # a subset that has no other endpoint still gets them
     manifest: str = ""  # of a NetworkPolicy that removes it
+    ends_in_failover: bool = False  # so the groups reserve their addresses already
+
+
+class WaypointWay(Record, frozen=True):
+    """How those of our Envoys that have no grant reach the subsets behind a peer's waypoint."""
+
+    way: SubsetWay | None = None  # None: the peer refuses them, or all have a grant
+    for_all: bool = False  # no Envoy has a grant. Otherwise, only those that skip our waypoint lack one
+    missing_ports: frozenset[int] = frozenset()  # on these, the peer refuses all our Envoys
+
+    @property
+    def all_enter(self) -> bool:
+        """Whether the peer's route chooses the version of every request."""
+        return self.for_all and self.way is SubsetWay.WAYPOINT
 
 
 class Member(Record, frozen=True):
@@ -51,6 +66,7 @@ class Member(Record, frozen=True):
     obstacle: Obstacle | None = None
     has_local_equal: bool = False  # a ready local Pod has these labels too
     keeps_locality: bool = True  # as in EnvoyAssignment
+    part: int = 0  # of its peer's weight, which it takes as a last resort if that moves no other request
 
 
 class PeerMembers(Record, frozen=True):
@@ -62,8 +78,9 @@ class PeerMembers(Record, frozen=True):
     addresses: tuple[SubsetAddress, ...] = ()  # all that are reserved for it, also those that rest
     wanted: tuple[str, ...] = ()  # the selectors that need an address
     only_for: tuple[str, ...] = ()  # as in SubsetRoute
-    skipping_routes: tuple[str, ...] = ()  # they skip our waypoint, and so cannot go past the peer's
+    skipping_routes: tuple[str, ...] = ()  # they skip our waypoint, and so have no grant to pass the peer's
     is_spare: bool = False  # no route needs its groups yet, so Envoys get only its ordinary endpoint
+    waypoint: WaypointWay = WaypointWay()
 
     def of(self, subset: LabelSubset) -> list[Member]:
         """Return the members that belong to *subset*, whether Envoys get them or not."""

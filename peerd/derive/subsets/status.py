@@ -16,7 +16,7 @@ from peerd.derive.routing.backends import SubsetStatus
 from peerd.derive.subsets.obstacles import routes_to_subsets
 from peerd.derive.subsets.records import Obstacle, PeerMembers, SubsetAssignment
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.keys import INGRESS_USE_WAYPOINT
+from peerd.model.gateway_config import SubsetWay
 from peerd.model.pod_groups import may_share
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.network_policies import NetworkPolicyProblem
@@ -57,6 +57,11 @@ class SubsetStatuses:
                     SubsetProblem.SubsetHasNoEndpoint(where, ATTACHED_FIELD, str(route), str(backend), cause)
                 )
                 cut_off = cut_off or (f"{route} leads to {backend}, but {cause}" if is_owners else "")
+            elif backend.weight and (clusters := _choosing_peers(assignment, subsets[backend.subset], route)):
+                entry = SubsetProblem.SubsetChosenByPeer(
+                    where, ATTACHED_FIELD, str(route), str(backend), some_of(clusters)
+                )
+                found.append(replace(entry, clusters=tuple(clusters)))
             problems |= keyed(found, str(backend))
         owner = f"Service/{name.service}" if has_service else f"Namespace/{name.service.partition('/')[0]}"
         used = (to.address for peer in assignment.peers for to in peer.members if to.address and to.weight)
@@ -91,10 +96,22 @@ def _why_failing(assignment: SubsetAssignment, subset: LabelSubset) -> str:
 
 def _why_refused(assignment: SubsetAssignment, subset: LabelSubset, route: TrafficObject) -> str:
     """Return why a peer that serves a subset to our waypoint cannot serve it to this *route*, or ""."""
-    peers = (peer for peer in assignment.peers if str(route) in peer.skipping_routes)
+    peers = (
+        peer for peer in assignment.peers if str(route) in peer.skipping_routes and not peer.waypoint.way
+    )
     clusters = [peer.peer.cluster for peer in peers if any(to.weight for to in peer.of(subset))]
     cause = f"it skips our waypoint, which alone may choose a version in {some_of(clusters)}"
-    return f"{cause} (see {INGRESS_USE_WAYPOINT})" if clusters else ""
+    return f"{cause}, where the waypoint announces no route to subsets" if clusters else ""
+
+
+def _choosing_peers(assignment: SubsetAssignment, subset: LabelSubset, route: TrafficObject) -> list[str]:
+    """Return the clusters whose own route chooses the version for the requests of our *route* to a subset."""
+    return sorted(
+        each.peer.cluster
+        for each in assignment.peers
+        if each.waypoint.way is SubsetWay.WAYPOINT and any(to.weight for to in each.of(subset))
+        if each.waypoint.for_all or str(route) in each.skipping_routes
+    )
 
 
 def _warnings(
@@ -114,7 +131,12 @@ def _warnings(
     is_main = any(
         backend == max(rule.backends, key=lambda to: to.weight, default=None) for rule in route.rules
     )
-    if is_main and peers and subset in assignment.local and not any(to.of(subset) for to in peers):
+    if (
+        is_main
+        and peers
+        and subset in assignment.local
+        and not any(to.of(subset) or to.waypoint.all_enter for to in peers)
+    ):
         yield SubsetProblem.SubsetOnlyHere(where, ATTACHED_FIELD, str(backend), _labels_text(subset))
 
 

@@ -18,6 +18,11 @@ class SubsetProblem(Area):
         means="a subset leaves out a peer, because requests there could fail or reach a wrong Pod",
         remedy="the message names the cause and what to change",
     )
+    SubsetChosenByPeer = Warn[str, str, str](
+        "{route} leads to {backend}, but these requests enter the waypoint of {clusters}, whose own route"
+        " chooses the version",
+        "start Pods with the subset's labels here, or keep the routes of both clusters equal",
+    )
     SubsetOnlyHere = Warn[str, str](
         "{backend} cannot fail over, because no other cluster has a ready Pod with {labels}",
         "run that version in another cluster too. Argo Rollouts gives Pods the same hash only if their"

@@ -2,7 +2,7 @@
 
 from peerd.api.peering.v1 import peering_pb2 as pb
 from peerd.limits import PEER_CAPACITY, SUBSET_GROUPS, SUBSET_LABELS
-from peerd.model.pod_groups import NO_GROUPS, PodGroup, PodGroups, may_share
+from peerd.model.pod_groups import NO_GROUPS, PodGroup, PodGroups, SubsetWays, may_share
 from peerd.model.record import shared
 
 
@@ -13,6 +13,12 @@ def encode_groups(pods: PodGroups) -> pb.PodGroups | None:
         for group in pods.groups
     ]
     return pb.PodGroups(keys=pods.keys, groups=groups) if pods.keys else None
+
+
+def decode_subset_ways(told: pb.Protection) -> SubsetWays | None:
+    """Return the ways that a peer announces for subsets behind its waypoint, if any."""
+    ways = told.subset_ways
+    return SubsetWays(ways.past_waypoint, tuple(ways.by_route)) if told.HasField("subset_ways") else None
 
 
 def decode_groups(service: pb.FederatedService) -> PodGroups:

@@ -43,7 +43,7 @@ from peerd.model.resource import FEDERATED_SERVICE, MEMBER, PEER_INFO, SEGMENT, 
 from peerd.model.steering import parse_steering
 from peerd.peering.core.digests import decode_digests, encode_digests
 from peerd.peering.core.outlines import decode_outline
-from peerd.peering.core.pod_groups import decode_groups, encode_groups
+from peerd.peering.core.pod_groups import decode_groups, decode_subset_ways, encode_groups
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
 PEER_INFO_NAME = "self"
@@ -187,6 +187,7 @@ def _decode_protection(told: pb.Protection) -> Protection:
         only_by_grant=told.only_by_grant,
         routed_hosts=tuple(told.routed_hosts[: PEER_ALIASES.value + 2]),  # no service has more hosts
         routed_in_part=told.routed_in_part,
+        subset_ways=decode_subset_ways(told),
         traffic_digests=tuple(told.traffic_digests),
         enforcement=_decode_enforcement(told.enforcement) if told.HasField("enforcement") else None,
         route_parents=tuple(map(_decode_enforcement, told.route_parents)),

@@ -25,9 +25,19 @@ from tests.support.oracles.istiod_model.envoys import remote_endpoints
 from tests.support.rigs.addon import istiods_of, mirrors, of_users
 from tests.support.rigs.clusters import AMBIENT_PROFILE, Cluster, config_map, eastwest_gateway, put
 from tests.support.rigs.gateways import ACCOUNT
+from tests.support.rigs.subsets import SubsetGateway
 
 _ONLY_FOR_PEERD = {"ServiceExport", "NetworkPolicy"}
 OWN_GATEWAY = "10.1.254.1"  # the Pod of east's gateway
+
+
+def _subset_gateway(east, issuer):
+    """West must know the account with which the real Envoy calls it."""
+    trees = running_gateway(address=OWN_GATEWAY)
+    trees[0]["metadata"]["annotations"] = {"gateway.istio.io/service-account": ACCOUNT}
+    trees[0]["status"] = {"addresses": [{"type": "IPAddress", "value": EAST.gateway}]}
+    trees[-1]["spec"]["serviceAccountName"] = ACCOUNT
+    return SubsetGateway(east, trees, issuer)
 
 
 class Derived:
@@ -37,6 +47,7 @@ class Derived:
         self._trees, self.clusters = {}, {}
         kinds = {"east": PINNED, "west": batch.around.link}
         issuers = {name: issuer_of("west" if batch.around.link == OWNERS_CA else name) for name in kinds}
+        late = [tree for setup in batch.setups for tree in setup.late]
         for site, peer in (batch.sites, batch.sites[::-1]):
             notes = {
                 "peering.peerd.io/issuer-sha256": issuers[peer.name],
@@ -53,9 +64,10 @@ class Derived:
                 config_map(json.dumps(AMBIENT_PROFILE | batch.mesh[site])),
                 eastwest_gateway(site.gateway),
             ]
-            changes += [put(tree["kind"], tree) for tree in trees]
+            changes += [put(tree["kind"], tree) for tree in trees if tree not in late]
             self.clusters[site] = Cluster(site.name, changes, mode=RunMode.ADDON, only_asked_names=True)
         self.east, self.west = self.clusters.values()
+        gateway = _subset_gateway(self.east, issuers["east"]) if batch.around.has_subsets else None
         for cluster, peer in [(self.east, self.west), (self.west, self.east)] * 2:
             sent = exports_for(cluster.info.cluster, peer)
             told = SimpleNamespace(
@@ -69,6 +81,9 @@ class Derived:
                 },
             )
             cluster.pull(link_name(kinds[cluster.info.cluster], peer.info.cluster), told)
+        if gateway:
+            gateway.reserve()
+            self.west.apply([put(tree["kind"], tree) for tree in late])
 
     def trees(self, site):
         """Return the objects of users, and those that peerd would write."""
@@ -107,4 +122,5 @@ class Derived:
                 "granted" if way.audience and way.audience.names else "refused" if way.refused else "enters"
             )
             ways.append(f"{name} {verdict}")
+            ways += [f"{name} leads subsets to the {way.subset_way}"] if way.subset_way else []
         return sorted(ways)

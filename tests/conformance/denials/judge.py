@@ -2,13 +2,16 @@
 
 from typing import NamedTuple
 
-from tests.conformance.denials.setups import Batch, Question, Setup
+from tests.conformance.denials.setups import STRAIGHT, Batch, Question, Setup
+from tests.conformance.denials.subsets import BY_INGRESS, CANARY, FIRST_DENY, ONLY_EAST
 from tests.conformance.denials.surroundings import OWN_GATEWAY
 
 HOLE, UNEXPLAINED = "refused at home, but reaches the Pods", "admitted at home, but fails without a reason"
 REFUSED, PASSED, STAYED = "refused", "reaches west", "served or refused by east"
 EXPLAINED = "fails, and the Service says why"
 ROUTE_FAILS = "fails by a route that the owner does not have"
+WRONG_VERSION = "reaches a version that neither route chooses"
+NOT_HEARD = "fails while east has not heard of the first DENY"
 
 _MEETS_BACKEND = "WaypointsInSeries, for the backend of east's own route"
 _WHY_REFUSED = {_MEETS_BACKEND, "RuleRefusesPeers", "WaypointTakenForCaller", "AuthorizerHidesCallers"}
@@ -27,6 +30,7 @@ class Answer(NamedTuple):
     status: int  # 0: the connection ended
     refuser: str
     reached_west: bool
+    reached_v2: bool = False
 
 
 class Verdict(NamedTuple):
@@ -76,7 +80,37 @@ def judge(batch, record):
                 kind = _at_own_gateway(setup, question, answer)
             elif question.via and kind == UNEXPLAINED:
                 kind = ROUTE_FAILS
+            elif "subsets" in setup.traits and kind != HOLE:
+                kind = _with_subsets(Verdict(kind, batch, setup, question, usual, answer), codes)
             yield Verdict(kind, batch, setup, question, home[direct], answer)
+
+
+def names_subset(verdict):
+    """Return whether a route of east has sent the request to v1."""
+    question, setup = verdict.question, verdict.setup
+    if question.via or question.host == setup.traits.get("alias") or "subsets" not in setup.traits:
+        return False
+    return question.by_ingress or (
+        verdict.batch.way != STRAIGHT and setup.traits["subsets"] not in BY_INGRESS
+    )
+
+
+def _with_subsets(verdict, codes):
+    """A subset may fail where its Service would not only if west's waypoint has a policy, but no route."""
+    batch, setup, drawn = verdict.batch, verdict.setup, verdict.setup.traits["subsets"]
+    if names_subset(verdict) and verdict.remote.reached_v2 and drawn != CANARY:
+        return WRONG_VERSION
+    if verdict.kind != UNEXPLAINED:
+        return verdict.kind
+    if drawn == FIRST_DENY and verdict.remote.status not in _REFUSALS:
+        return NOT_HEARD
+    trees = *setup.others[batch.west], *batch.edge.others[batch.west]
+    has_no_way = drawn in {ONLY_EAST, *BY_INGRESS} and any(
+        to["kind"] == "AuthorizationPolicy" for to in trees
+    )
+    return (
+        EXPLAINED if has_no_way and names_subset(verdict) and "SubsetHasNoEndpoint" in codes else UNEXPLAINED
+    )
 
 
 def _at_own_gateway(setup, question, answer):

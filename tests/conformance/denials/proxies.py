@@ -24,6 +24,7 @@ from tests.support.rigs.bare_istiod import Istiod
 from tests.support.rigs.bare_istiod.trees import message_type
 from tests.support.rigs.gateways import envoy
 from tests.support.rigs.installed.xds_relay import adapt
+from tests.support.rigs.subsets import SUBSET_IPS
 from tests.support.waiting import until
 
 REFUSED_BY = "x-refused-by"
@@ -132,7 +133,7 @@ def _towards_west(assignment):
 
 
 def is_in_west(address):
-    return address.startswith(("10.2.", "198.51.101."))
+    return address.startswith(("10.2.", "198.51.101.", SUBSET_IPS))
 
 
 def ztunnels(addresses, application, material):

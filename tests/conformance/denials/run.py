@@ -8,6 +8,7 @@ import json
 import lzma
 import subprocess
 import sys
+import time
 from contextlib import AsyncExitStack
 from itertools import count
 from pathlib import Path
@@ -15,11 +16,15 @@ from tempfile import TemporaryDirectory
 
 import yaml
 
+from peerd.derive.commit import Commit
 from peerd.derive.local.mesh import ONLY
+from peerd.gateway.envoy_hop_xds import HopResources
 from peerd.gateway.open_tunnels import encode_rules
 from peerd.identity.pem import read_certificates
 from peerd.model.address import ip_text
-from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, GatewayListener, ListenerKind
+from peerd.model.hop import HopCallers
+from peerd.model.subset_addresses import FIRST_SUBSET_PORT
 from peerd.transport.tls import public_key_sha256
 from tests.conformance.denials import proxies
 from tests.conformance.denials.calls import Applications, Callers
@@ -27,14 +32,17 @@ from tests.conformance.denials.derived import OWN_GATEWAY, Derived
 from tests.conformance.denials.judge import DENIED_TCP
 from tests.conformance.denials.policies import PROXIES
 from tests.conformance.denials.setups import AUTHORIZER_PORT, STRAIGHT, WAYS, Batch, owner_of
+from tests.conformance.denials.subsets import address_of_v2
 from tests.conformance.no_harm.stages import KINDS, QUIET_FLAGS
 from tests.support.apiserver import ApiServer, crds, find
 from tests.support.builders.identities import cluster_bundle, material, new_root
 from tests.support.builders.link_kinds import OWNERS_CA
+from tests.support.fakes.fault_proxy import FaultProxy
 from tests.support.rigs.bare_istiod import ServedMirrors
 from tests.support.rigs.bare_istiod.istiod import MESH
 from tests.support.rigs.drafted import Stored
 from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.subsets import SUBSET_IPS
 from tests.support.waiting import eventually
 
 _NUMBERS = count()
@@ -48,6 +56,7 @@ class RealCluster:
         self.site, self.folder = site, folder / site.name
         self.ca = self.own_ca = cluster_bundle(root, site.name)
         self.applications = Applications(site.name)
+        self.v2 = Applications(site.name)
         self._timeouts = count(100)
 
     async def start(self, stack, batch):
@@ -57,6 +66,12 @@ class RealCluster:
         pods = [setup.members[self.site][0].address for setup in batch.setups]
         config = proxies.ztunnels(pods, address, self._material("app"))
         await stack.enter_async_context(proxies.running(self.folder / "pods.json", config))
+        if self.site == batch.west:
+            address_v2 = address[0], AUTHORIZER_PORT + 1
+            stack.callback((await asyncio.start_server(self.v2.serve, *address_v2)).close)
+            pods = [address_of_v2(setup, self.site) for setup in batch.setups]
+            config = proxies.ztunnels(pods, address_v2, self._material("app"))
+            await stack.enter_async_context(proxies.running(self.folder / "v2.json", config))
         api = ApiServer(self.folder, find())
         stack.callback(api.stop)
         api.start()
@@ -119,6 +134,29 @@ class RealCluster:
         return material(self.ca, f"spiffe://cluster.local/ns/{namespace}/sa/{account}")
 
 
+def _issuer(ca):
+    return public_key_sha256(read_certificates(ca.intermediates_pem)[0])
+
+
+async def _open_subset_addresses(stack, ca, address, derived):
+    """Lead each address for subsets to its port, as kube-proxy would. Return the gateway's resources."""
+    ports = sorted({route.port for routes in derived.subset_routes.values() for route in routes})
+    for port in ports:
+        relay = FaultProxy(f"{address}:{port}")
+        await relay.start(f"{SUBSET_IPS}{port - FIRST_SUBSET_PORT + 1}", 15008)
+        stack.push_async_callback(relay.stop)
+    listeners = (GatewayListener("istio-system/eastwest", ListenerKind.SUBSETS, address, to) for to in ports)
+    commit = Commit(
+        0,
+        hop_listeners=tuple((listener.name, listener) for listener in listeners),
+        hop_targets=tuple(derived.hop_targets.items()),
+        subset_callers=(("", HopCallers("cluster.local", (_issuer(ca),), are_named=True)),),
+        subset_refusals=tuple(derived.subset_refusals.items()),
+        subset_routes=tuple(derived.subset_routes.items()),
+    )
+    return list(HopResources(time, "istio-system", "peerd").changes(commit, ())) if ports else []
+
+
 async def _start_gateway(stack, ca, address, derived):
     ways, folder = derived.gateway_clusters, Path(stack.enter_context(TemporaryDirectory()))
     places = {name: derived.gateway_endpoints[way.endpoints].places for name, way in ways.items()}
@@ -126,6 +164,9 @@ async def _start_gateway(stack, ca, address, derived):
         folder, {name: [ip_text(to.address) for at in places[name] for to in at.endpoints] for name in ways}
     )
     gateway.ca, gateway.block = ca, address.removesuffix(".1")
+    every = (to for name in ways for at in places[name] for to in at.endpoints)
+    gateway.groups = {ip_text(to.address): to.group for to in every if to.group}
+    gateway.hop = await _open_subset_addresses(stack, ca, address, derived)
     (folder / "root-cert.pem").write_bytes(ca.roots_pem)
     chosen = (name for name in ways if name.startswith(CHOSEN_CLUSTERS))
     gateway.audiences = {name.removeprefix(CHOSEN_CLUSTERS): ways[name].audience for name in chosen}
@@ -138,7 +179,7 @@ async def _start_gateway(stack, ca, address, derived):
 
 
 async def _send(stack, cluster, batch, west):
-    """Return each set-up's answers: a status, who gave it, and whether the request reached west's Pods."""
+    """Return each set-up's answers: the fields of an `Answer` for each question."""
     callers = await cluster.callers(stack, batch)
 
     async def send(setup):
@@ -150,10 +191,13 @@ async def _send(stack, cluster, batch, west):
     denied = proxies.denied_connections(cluster.folder / "shop-waypoint.log")
 
     def complete(question, number, answer):
+        in_v2 = number in west.v2.reached
         is_denied = answer[0] in {0, 503} and callers.connection_of(question) in denied
-        return *(
-            (DENIED_TCP, cluster.site.name) if is_denied else answer
-        ), number in west.applications.reached
+        return (
+            *((DENIED_TCP, cluster.site.name) if is_denied else answer),
+            in_v2 or number in west.applications.reached,
+            in_v2,
+        )
 
     return [[complete(*one) for one in each] for each in sent]
 
@@ -161,10 +205,7 @@ async def _send(stack, cluster, batch, west):
 async def _ask(seed, east, west, mirrors):
     """Return the answers to one batch: at home, and by each way from east."""
     east.ca = west.ca if Batch(seed).around.link == OWNERS_CA else east.own_ca
-    issuers = {
-        each.site.name: public_key_sha256(read_certificates(each.ca.intermediates_pem)[0])
-        for each in (east, west)
-    }
+    issuers = {each.site.name: _issuer(each.ca) for each in (east, west)}
     record = {}
     async with AsyncExitStack() as of_batch:
         for way in WAYS:
@@ -180,7 +221,8 @@ async def _ask(seed, east, west, mirrors):
                 record["home"] = await _send(of_batch, west, batch, west)
             async with AsyncExitStack() as stack:
                 await _start_gateway(stack, west.ca, west.site.gateway, derived.west)
-                if batch.around.is_drawn and way == STRAIGHT:  # a waypoint calls our Pods directly
+                # A waypoint calls our Pods directly, and needs our gateway only for subsets.
+                if (batch.around.is_drawn and way == STRAIGHT) or derived.east.subset_routes:
                     await _start_gateway(stack, east.ca, OWN_GATEWAY, derived.east)
                 record[way] = {
                     "answers": await _send(stack, east, batch, west),
@@ -208,6 +250,6 @@ async def main(seeds, output):
 if __name__ == "__main__":
     assert not subprocess.check_output(["ip", "route"]), "run this in a network namespace of its own"
     subprocess.run(["ip", "address", "add", PROXIES, "dev", "lo"], check=True)
-    for block in ("10.0.0.0/12", "198.51.101.0/24"):
+    for block in ("10.0.0.0/12", "198.51.101.0/24", f"{SUBSET_IPS}0/24"):
         subprocess.run(["ip", "route", "add", "local", block, "dev", "lo", "src", PROXIES], check=True)
     asyncio.run(main(range(int(sys.argv[1]), int(sys.argv[2])), Path(sys.argv[3])))

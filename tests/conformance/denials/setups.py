@@ -78,12 +78,13 @@ class Setup(Draft):
             "ingress": chance.choice(("", "", "uses waypoint", "skips waypoint")),
         }
         self.more_ways = []  # to port 80: a host, and a value of `Question.via`
+        self.late = []  # those of west's objects of which east has not heard
         self._add_services()
         self._add_policies()
         if self.traits["route"]:
             self._add_route()
         if self.traits["ingress"]:
-            self._add_ingress()
+            self.add_ingress()
 
     def questions(self):
         """An ingress is itself the caller, and normalizes what it sends. So it gets no odd paths."""
@@ -167,12 +168,12 @@ class Setup(Draft):
             if self.traits["route in"] in {"both", site.name}:
                 self.add(site, *route)
 
-    def _add_ingress(self):
+    def add_ingress(self, **subset):
         hosts = [self.host(self.app), self.global_host]
         rules = [
             {
                 "match": [{"authority": {"exact": host}, "headers": {"x-port": {"exact": str(port)}}}],
-                "route": [{"destination": {"host": host, "port": {"number": port}}}],
+                "route": [{"destination": {"host": host, "port": {"number": port}, **subset}}],
             }
             for host in hosts
             for port in self.ports

@@ -9,6 +9,7 @@ from random import Random
 from peerd.derive.names.generated_names import service_entry_name
 from tests.conformance.denials.policies import SOURCE
 from tests.conformance.denials.route_differences import draw_route_differences
+from tests.conformance.denials.subsets import FIRST_WITH_SUBSETS, draw_subsets
 from tests.support.builders.drafts import EAST, Draft
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.builders.link_kinds import LINK_KINDS, PINNED
@@ -26,6 +27,7 @@ class Surroundings:
     def __init__(self, seed, west, setups):
         self.is_drawn, self.link, self.has_importers = seed >= FIRST_SURROUNDED, PINNED, False
         self.lab, self.guests = Draft("lab", 201), Draft("guest", 202)
+        self.has_subsets = seed >= FIRST_WITH_SUBSETS
         if not self.is_drawn:
             return
         self._chance, self._west = Random(f"surroundings {seed}"), west
@@ -49,6 +51,8 @@ class Surroundings:
                 self._add_foreign_route(setup, self._chance.choice(hosts))
             if setup.traits["east mixes"]:
                 self._add_egress(setup)
+        if self.has_subsets:
+            draw_subsets(self._chance, west, setups)
 
     def _restrict(self, setup):
         for site, values in ((EAST, ("none", "none", "west")), (self._west, ("east", "east", "none"))):

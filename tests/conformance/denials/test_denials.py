@@ -1,6 +1,6 @@
 """What a cluster refuses at home never reaches its Pods from a peer. What it admits passes, or it says why.
 
-`PEERD_TEST_BATCHES=41-60` tries other set-ups, and `PEERD_TEST_RECORD=1` writes `answers.json.xz` anew. Both
+`PEERD_TEST_BATCHES=41-81` tries other set-ups, and `PEERD_TEST_RECORD=1` writes `answers.json.xz` anew. Both
 need PEERD_TEST_ISTIO. `answers-0.6.0.json.xz` and `answers-0.8.0.json.xz` were recorded with those releases.
 """
 
@@ -21,7 +21,7 @@ from peerd.derive.policy.remote_calls import JWT_FIELDS, MEANINGS, row_of
 from peerd.model.kube.istio import AuthorizationPolicy
 from tests.conformance.denials import policies
 from tests.conformance.denials.derived import Derived
-from tests.conformance.denials.judge import HOLE, PASSED, REFUSED, UNEXPLAINED, judge
+from tests.conformance.denials.judge import HOLE, PASSED, REFUSED, UNEXPLAINED, WRONG_VERSION, judge
 from tests.conformance.denials.setups import EQUAL, STRAIGHT, UNEQUAL, WAYS, Batch
 from tests.support.rigs.bare_istiod import needs_istiod
 from tests.support.rigs.namespaces import alone
@@ -48,7 +48,7 @@ def verdicts(path):
 
 
 def assert_right(found):
-    assert not [str(each) for each in found if each.kind in {HOLE, UNEXPLAINED}]
+    assert not [str(each) for each in found if each.kind in {HOLE, UNEXPLAINED, WRONG_VERSION}]
 
 
 @cache

@@ -2,11 +2,13 @@
 
 from contextlib import contextmanager
 
+from tests.real import load
+from tests.real.clusters import at_once
 from tests.real.joined.waypoints import applied_in
 from tests.real.pods import named
 from tests.real.with_istiod import shop
 
-VERSIONED = "versioned"
+VERSIONED, APP = "versioned", {"app": "reviews"}
 
 
 def istio(kind, name, **spec):
@@ -16,6 +18,30 @@ def istio(kind, name, **spec):
 def rule(host, **subsets):
     listed = [{"name": name, "labels": labels} for name, labels in subsets.items()]
     return istio("DestinationRule", host, host=host, subsets=listed)
+
+
+def servers(cluster, name, labels, replicas, answer):
+    tree = load.deployment(cluster, replicas, pod_rate=100)
+    tree["metadata"]["name"], template = name, tree["spec"]["template"]
+    template["metadata"], tree["spec"]["selector"] = {"labels": APP | labels}, {"matchLabels": APP | labels}
+    template["spec"]["containers"][0]["command"][2] = answer
+    return tree
+
+
+def versions(cluster, **replicas):
+    return [
+        servers(cluster, f"reviews-{to}", {"version": to}, n, cluster.context) for to, n in replicas.items()
+    ]
+
+
+def run(cluster, **replicas):
+    cluster.apply(*(trees := versions(cluster, **replicas)))
+    at_once(cluster.settle, trees)
+
+
+def version_of(call):
+    """A Pod's name is `reviews-<version or hash>-…`."""
+    return call.answer.split()[1].split("-")[1]
 
 
 def version_pod(cluster, version):

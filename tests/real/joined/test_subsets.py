@@ -7,17 +7,29 @@ from collections import Counter
 import pytest
 
 from tests.real import faults, load, sample
-from tests.real.clusters import NAMESPACE, at_once, until
+from tests.real.clusters import NAMESPACE, until
 from tests.real.joined.game_day.judge import documented_costs
 from tests.real.joined.release_tools import argo_rollouts, rollout
 from tests.real.joined.streams import Stream, listed, streaming
-from tests.real.joined.subsets import VERSIONED, expect_v1_of, istio, routed_to_v1, rule, version_pod
+from tests.real.joined.subsets import (
+    APP,
+    VERSIONED,
+    expect_v1_of,
+    istio,
+    routed_to_v1,
+    rule,
+    run,
+    servers,
+    version_of,
+    version_pod,
+    versions,
+)
 from tests.real.joined.waypoints import applied_in, waypoints
 from tests.real.load import Way, summary
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, WITH_GLOBAL_NAME, ordinary
 
-APP, HASH = {"app": "reviews"}, "rollouts-pod-template-hash"
+HASH = "rollouts-pod-template-hash"
 GUARDED, OPEN, DOOR = "reviews", "reviews-open", f"door-istio.{NAMESPACE}"
 WAYPOINT, INGRESS = "waypoint", "ingress"
 TARGETS = {WAYPOINT: ordinary(GUARDED), INGRESS: DOOR}
@@ -38,30 +50,6 @@ def rules_to(host, prefix="", **weights):
         {"name": prefix + name, "match": [{"headers": {"to": {"exact": prefix + name}}}], "route": route}
         for name, route in routes.items()
     ]
-
-
-def servers(cluster, name, labels, replicas, answer):
-    tree = load.deployment(cluster, replicas, pod_rate=100)
-    tree["metadata"]["name"], template = name, tree["spec"]["template"]
-    template["metadata"], tree["spec"]["selector"] = {"labels": APP | labels}, {"matchLabels": APP | labels}
-    template["spec"]["containers"][0]["command"][2] = answer
-    return tree
-
-
-def versions(cluster, **replicas):
-    return [
-        servers(cluster, f"reviews-{to}", {"version": to}, n, cluster.context) for to, n in replicas.items()
-    ]
-
-
-def run(cluster, **replicas):
-    cluster.apply(*(trees := versions(cluster, **replicas)))
-    at_once(cluster.settle, trees)
-
-
-def version_of(call):
-    """A Pod's name is `reviews-<version or hash>-…`."""
-    return call.answer.split()[1].split("-")[1]
 
 
 def sent(caller, target, to, count, rate=RATE):

@@ -9,16 +9,16 @@ from tests.support.builders.drafts import running_gateway
 from tests.support.rigs.clusters import put, put_all
 from tests.support.rigs.hop import ISSUER
 
-_IPS = "10.97.255."
+SUBSET_IPS = "10.97.255."
 
 
 class SubsetGateway:
     """Gives a derived *cluster* a running gateway, and does the work of its controller."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, trees=None, issuer=ISSUER):
         self._cluster, self._reservations, self._now = cluster, AddressReservations(), 1000
-        self._objects = put_all(*running_gateway())
-        cluster.apply([*self._objects, TrustChange(Trust(), ISSUER)])
+        self._objects = put_all(*(trees or running_gateway()))
+        cluster.apply([*self._objects, TrustChange(Trust(), issuer)])
         self.reserve()
 
     def reserve(self):
@@ -29,16 +29,16 @@ class SubsetGateway:
             self._reservations.update(live, self._cluster.subset_groups, self._now)
         services = services_of_subsets(self._objects[0].object, self._reservations.addresses).values()
         for number, tree in enumerate(services):
-            tree["spec"]["clusterIP"] = f"{_IPS}{number + 1}"
+            tree["spec"]["clusterIP"] = f"{SUBSET_IPS}{number + 1}"
         self._cluster.apply(
             [put("Service", {"apiVersion": "v1", "kind": "Service", **to}) for to in services]
         )
 
     def route(self, authority, address):
         """Return the route of a tunnel to `ip:port`, or None if that is no address for subsets."""
-        if not address.startswith(_IPS):
+        if not address.startswith(SUBSET_IPS):
             return None
-        port = FIRST_SUBSET_PORT + int(address.removeprefix(_IPS).partition(":")[0]) - 1
+        port = FIRST_SUBSET_PORT + int(address.removeprefix(SUBSET_IPS).partition(":")[0]) - 1
         (route,) = (route for route in self._cluster.subset_routes[authority] if route.port == port)
         return route
 

@@ -14,7 +14,7 @@ from peerd.model.mode import RunMode
 from peerd.model.pod_groups import NO_GROUPS
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders import kube_objects
-from tests.support.builders.attached import SERVER, attached, labelled
+from tests.support.builders.attached import SERVER, TO_WAYPOINT, attached, labelled, policy
 from tests.support.builders.drafts import running_gateway
 from tests.support.rigs import two_waypoints
 from tests.support.rigs.addon import (
@@ -254,8 +254,14 @@ def test_only_our_waypoint_asks_for_a_group_behind_the_peers_waypoint():
     assert groups == {"shop/reviews:80": "", f"{PAST_WAYPOINT}shop/reviews:80": "version=v1"}
 
 
-def test_an_ingress_that_calls_a_subset_cannot_enter_the_peers_waypoint():
-    east, _, ways = behind_waypoints(route(v1=100))
+def with_only_policies(*of_east):
+    """Like `behind_waypoints`, but both have a DENY, and west's waypoint has no route."""
+    unused = attached("VirtualService", "mesh", hosts=["unused.example"])
+    return behind_waypoints(two_waypoints.DENY, *of_east, of_west=[two_waypoints.DENY, unused])
+
+
+def test_an_ingress_that_calls_a_subset_cannot_enter_a_waypoint_without_a_route_to_subsets():
+    east, _, ways = with_only_policies(route(v1=100))
     assert [way.only_for for way in ways if way] == [()]
     assert "skips our waypoint" in said(east)["SubsetHasNoEndpoint"]
 
@@ -267,24 +273,18 @@ def test_a_fail_over_keeps_its_subset_while_the_peer_releases():
     assert way.selector == "version=v1"
 
 
-def test_without_a_grant_a_peer_with_a_waypoint_is_left_out():
-    east, _, ways = behind_waypoints(of_west=[two_waypoints.DENY])
-    assert ways == [None]
-    assert "would choose the version again" in said(east)["SubsetHasNoEndpoint"]
-
-
 def test_another_teams_ingress_route_moves_no_request_and_is_reported_there():
     east, _, (way,) = behind_waypoints(labelled(SERVER, VERSIONS["v1"]), route(namespace="other", v1=100))
     assert (way.selector, way.only_for) == ("version=v1", ())
     assert (east.codes("Namespace/other"), conditions(east)["Routed"].status) == (
-        ["SubsetHasNoEndpoint"],
+        ["SubsetChosenByPeer"],
         "True",
     )
 
 
 @pytest.mark.parametrize("team", ["shop", "other"])
 def test_an_ingress_route_to_the_whole_service_is_never_refused(team):
-    _, _, (way,) = behind_waypoints(route(gateway="plain", **{"": 100}), route(namespace=team, v1=100))
+    _, _, (way,) = with_only_policies(route(gateway="plain", **{"": 100}), route(namespace=team, v1=100))
     assert way is None if team == "shop" else way.only_for
 
 
@@ -345,7 +345,7 @@ def test_a_global_name_that_our_pods_serve_gives_a_subset_no_endpoint_behind_a_g
 def test_an_ingress_route_that_also_leads_to_another_service_cannot_enter_the_peers_waypoint():
     door = route(namespace="other", v1=100)
     door["spec"]["http"].append({"route": [{"destination": {"host": "ratings"}}]})
-    _, _, (way,) = behind_waypoints(door)
+    _, _, (way,) = with_only_policies(door)
     assert way.only_for == ()
 
 
@@ -377,9 +377,9 @@ def delegated(*roots, hosts=("*",), gateway="public", **more):
     return [team, *(attached("VirtualService", f"root-{gateway}", root, **spec) for root in roots)]
 
 
-def beside_idle_waypoints(*routes):
-    """Both clusters run v1, and their waypoints have no route. Return east, and its ways to west."""
-    both = rule(), labelled(SERVER, VERSIONS["v1"])
+def beside_waypoints(*routes):
+    """Both clusters run v1, and their waypoints have only a DENY. Return east, and its ways to west."""
+    both = rule(), policy(TO_WAYPOINT), labelled(SERVER, VERSIONS["v1"])
     east, west = two_waypoints.linked([*both, *routes], both)
     gateway = SubsetGateway(east)
     two_waypoints.settle(east, west)
@@ -399,13 +399,13 @@ def beside_idle_waypoints(*routes):
     ],
 )
 def test_a_delegate_skips_our_waypoint_if_its_root_does(routes, skips):
-    east, ways = beside_idle_waypoints(*routes)
-    assert ("shop/team skips our waypoint" in str(said(east)), not any(ways)) == (skips, skips)
+    east, ways = beside_waypoints(*routes)
+    assert ("skips our waypoint" in str(said(east)), not any(ways)) == (skips, skips)
 
 
 def test_another_teams_root_for_the_owners_delegate_moves_no_request_and_is_reported_there():
     routes = NEIGHBOUR, *delegated("shop", hosts=["front"], gateway="mesh"), *delegated("other")
-    east, (way,) = beside_idle_waypoints(*routes)
+    east, (way,) = beside_waypoints(*routes)
     assert (way.selector, way.only_for) == ("version=v1", ())
     assert east.codes("Namespace/other") == ["SubsetHasNoEndpoint"]
 

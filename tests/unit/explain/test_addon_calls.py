@@ -22,10 +22,12 @@ from tests.support.builders.attached import (
 )
 from tests.support.builders.audiences import key_of, link
 from tests.support.builders.kube_objects import kube_object, pod, service
+from tests.support.rigs import versions
 from tests.support.rigs.addon import BY_RULE
 from tests.support.rigs.clusters import config_map, gone, put
 from tests.support.rigs.explained import Mesh
 from tests.support.rigs.hop import ISSUER, hop_of_addon
+from tests.support.rigs.subsets import SubsetGateway
 
 PLAIN = service("reviews", BY_RULE, ports=[HTTP])
 OURS = pod("ours", "reviews", "10.0.5.1", ports={"http": 8080})
@@ -80,6 +82,20 @@ def test_it_follows_no_call_to_a_peer_that_the_mirror_leaves_out(host):
 
 def passing(mesh):
     return mesh.clusters["west"].gateway_clusters[f"{PAST_WAYPOINT}{ORDINARY}:80"].audience.issuers
+
+
+def test_a_subset_is_followed_into_the_waypoint_whose_route_chooses_the_version():
+    both = [*GUARDED[:-1], versions.rule(), versions.route(gateway="mesh", v1=100)]
+    mesh = mesh_of(
+        both, [*both, policy(TO_SERVICE, paths=["/"]), versions.pod("west", "v1", 0, ports={"http": 8080})]
+    )
+    mesh.link_back("west")
+    trust = (east := mesh.clusters["east"]).info.trust
+    SubsetGateway(east)
+    east.info = replace(east.info, trust=trust)
+    steps = mesh.explain(ORDINARY).steps
+    assert any("waypoint of west, whose route chooses the version" in step.text for step in steps)
+    assert ("policy", "west") in {(step.kind, step.cluster) for step in steps}
 
 
 def test_of_two_equal_waypoints_only_the_callers_judges():

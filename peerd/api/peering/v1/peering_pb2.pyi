@@ -120,7 +120,7 @@ class Summary(_message.Message):
     def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ..., names_unasked: _Optional[bool] = ..., suspect: _Optional[bool] = ..., no_spreading: _Optional[bool] = ..., pods_unready: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
-    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant", "counted_equal", "follows_rollouts", "refuses_waypoints", "refused_waypoints", "admitted_clusters", "outline", "routed_hosts", "routed_in_part")
+    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant", "counted_equal", "follows_rollouts", "refuses_waypoints", "refused_waypoints", "admitted_clusters", "outline", "routed_hosts", "routed_in_part", "subset_ways")
     CLOSED_FIELD_NUMBER: _ClassVar[int]
     WAYPOINT_DIGEST_FIELD_NUMBER: _ClassVar[int]
     NEEDS_CALLER_FIELD_NUMBER: _ClassVar[int]
@@ -142,6 +142,7 @@ class Protection(_message.Message):
     OUTLINE_FIELD_NUMBER: _ClassVar[int]
     ROUTED_HOSTS_FIELD_NUMBER: _ClassVar[int]
     ROUTED_IN_PART_FIELD_NUMBER: _ClassVar[int]
+    SUBSET_WAYS_FIELD_NUMBER: _ClassVar[int]
     closed: _containers.RepeatedScalarFieldContainer[str]
     waypoint_digest: int
     needs_caller: bool
@@ -163,7 +164,16 @@ class Protection(_message.Message):
     outline: RouteOutline
     routed_hosts: _containers.RepeatedScalarFieldContainer[str]
     routed_in_part: bool
-    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ..., enforcement: _Optional[_Union[Enforcement, _Mapping]] = ..., route_parents: _Optional[_Iterable[_Union[Enforcement, _Mapping]]] = ..., open_by_grant: _Optional[_Iterable[str]] = ..., counted_equal: _Optional[_Iterable[int]] = ..., follows_rollouts: _Optional[bool] = ..., refuses_waypoints: _Optional[bool] = ..., refused_waypoints: _Optional[_Iterable[int]] = ..., admitted_clusters: _Optional[_Iterable[int]] = ..., outline: _Optional[_Union[RouteOutline, _Mapping]] = ..., routed_hosts: _Optional[_Iterable[str]] = ..., routed_in_part: _Optional[bool] = ...) -> None: ...
+    subset_ways: SubsetWays
+    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ..., enforcement: _Optional[_Union[Enforcement, _Mapping]] = ..., route_parents: _Optional[_Iterable[_Union[Enforcement, _Mapping]]] = ..., open_by_grant: _Optional[_Iterable[str]] = ..., counted_equal: _Optional[_Iterable[int]] = ..., follows_rollouts: _Optional[bool] = ..., refuses_waypoints: _Optional[bool] = ..., refused_waypoints: _Optional[_Iterable[int]] = ..., admitted_clusters: _Optional[_Iterable[int]] = ..., outline: _Optional[_Union[RouteOutline, _Mapping]] = ..., routed_hosts: _Optional[_Iterable[str]] = ..., routed_in_part: _Optional[bool] = ..., subset_ways: _Optional[_Union[SubsetWays, _Mapping]] = ...) -> None: ...
+
+class SubsetWays(_message.Message):
+    __slots__ = ("past_waypoint", "by_route")
+    PAST_WAYPOINT_FIELD_NUMBER: _ClassVar[int]
+    BY_ROUTE_FIELD_NUMBER: _ClassVar[int]
+    past_waypoint: bool
+    by_route: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, past_waypoint: _Optional[bool] = ..., by_route: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RouteOutline(_message.Message):
     __slots__ = ("rules", "settings")
