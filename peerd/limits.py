@@ -426,7 +426,7 @@ SPREAD_ENDPOINTS = Limit("spread_endpoints", 70, "endpoints",
     "One Envoy worker reaches only so many Pods of a peer. The Service reports `RequestsDoNotSpread`.",
     "In mode addon, Envoys get a peer's gateway once for each Pod, and up to ten times more.")
 SPREAD_ENDPOINTS_TOTAL = Limit("spread_endpoints_total", 50_000, "endpoints",
-    "The largest Services get fewer, and report `RequestsDoNotSpread`.",
+    "Services get fewer, and report `RequestsDoNotSpread`. Those with the most Pods keep the most.",
     "Each takes memory in every ingress gateway. It counts all ports and peers, as if all had failed over.")
 SPREAD_PEERS = Limit("spread_peers", 16, "links",
     "A peer's endpoints grow in larger steps, so a new Pod may get requests only over new connections.",

@@ -4,6 +4,9 @@ The source, the importer and the allocator submit changes. Derivation turns a ba
 turns the records into resources, and the store publishes the resources. Clients see a batch only when it is
 complete. The work yields to the event loop every few milliseconds. Changes that arrive meanwhile form the
 next batch (decision D3). New Services may wait for a later one (new_services.py).
+
+In mode addon, a peer's new health is published in steps, so that istiod reads the first Services while the
+others are derived. No other change comes between the steps, so peers that flap cannot put off the last one.
 """
 
 import asyncio
@@ -151,11 +154,20 @@ class Pipeline:
         reasons = _reasons(changes)
         self._world.apply(changes)
         del changes  # derivation frees each change once it has read it
+        await self._run_step(reasons)
+        while self._world.has_more_steps:
+            await asyncio.sleep(0)
+            await self._run_step(reasons)
+        done.set()
+
+    async def _run_step(self, reasons: set[str]) -> None:
+        """Derive and publish one revision."""
         work = Slice()
         while not self._world.work(work.is_over):
             await work.pause()
         commit = self._world.commit()
-        self.new_services.end(_now())
+        if not self._world.has_more_steps:
+            self.new_services.end(_now())
         if await self._store_resources(commit):
             self.triggers.update(reasons)
         self.revisions += 1
@@ -163,7 +175,6 @@ class Pipeline:
         if follow_up:
             self._queue = {**{self._queue_key(change): change for change in follow_up}, **self._queue}
             self._wake.set()
-        done.set()
 
     def _queue_key(self, change: Change) -> object:
         return (change.kind, change.key) if isinstance(change, ObjectChange) else next(self._numbers)

@@ -103,6 +103,9 @@ from peerd.model.routing import ClusterRoute
 
 _Offers = Collection[str, FederatedService]
 
+# These fields of a `Commit` cause writes to the API server, so they never show half of a change of health.
+_AFTER_LAST_STEP = frozenset({"generated", "federation", "obstacles", "routes", "affected", "diagnostics"})
+
 
 class World:
     """Incremental derivation: `apply` changes, `work` until done, `commit` a revision.
@@ -445,6 +448,11 @@ class World:
         """Whether everything is derived. After a commit, a large change may need further batches."""
         return self.engine.idle
 
+    @property
+    def has_more_steps(self) -> bool:
+        """Whether the last commit has brought a peer's new health to only some services (mode addon)."""
+        return self.engine.has_more_steps
+
     def apply(self, changes: Iterable[Change]) -> None:
         """Queue changes for the next batch. May be called at any time."""
         self.engine.submit(self.inputs.puts(changes))
@@ -459,7 +467,7 @@ class World:
         facts = self.mesh.facts.values[ONLY]
         taken: dict[str, list[Any]] = {"diagnostics": list(self._faults())}
         for field, output in self._outputs:
-            if output.changes:
+            if output.changes and not (self.has_more_steps and field in _AFTER_LAST_STEP):
                 taken.setdefault(field, []).extend(output.take())
         if self._departures:
             taken["renewals"] = list(self._departures.take())

@@ -42,7 +42,8 @@ def stored(tree: dict[str, Any]) -> EncodedObject:
     """Encode a Kubernetes object as JSON, with a hash of its content as the `resourceVersion`."""
     version = xxh3_64_intdigest(msgspec.json.encode(tree)) >> 1 or 1
     metadata = tree["metadata"] | {"resourceVersion": str(version)}
-    return EncodedObject(version, msgspec.json.encode(tree | {"metadata": metadata}))
+    text = msgspec.json.encode(tree | {"metadata": metadata})
+    return EncodedObject(version, bytes(memoryview(text)))  # the copy lacks the encoder's spare room
 
 
 class WatchQueue:

@@ -24,8 +24,14 @@ from peerd.derive.combined.named_imports import NamedImports
 from peerd.derive.combined.rollouts import Rollouts
 from peerd.derive.combined.takeovers import Takeovers
 from peerd.derive.given import Given
-from peerd.derive.imports.imported_services import Import, Imports, definition_of, same_description
-from peerd.derive.imports.narrow_imports import NarrowImports
+from peerd.derive.imports.imported_services import (
+    Import,
+    Imports,
+    definition_of,
+    only_health_differs,
+    same_description,
+)
+from peerd.derive.imports.narrow_imports import NarrowImports, has_narrow_names
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
@@ -116,17 +122,19 @@ class GlobalServices:
         )
         self.foreign_accounts = accepted.accounts
         self._named = NamedImports(given.settings, scoped.table)
-        narrowed = NarrowImports(
-            engine, imports=self._named.among(engine, accepted.table), scoped=scoped.table
-        )
+        narrow = engine.filter("imports with narrow names", (accepted.table,), has_narrow_names)
+        narrowed = NarrowImports(engine, imports=self._named.among(engine, narrow), scoped=scoped.table)
         # By the Gateway's key and the service's `<namespace>/<name>`.
         self.imports = engine.union("imports and narrow imports", accepted.table, narrowed.table)
+        # The same for steps that judge policies, so that a fail-over does not wait for them. Whoever reads
+        # this view, or a table made from it, must not use an import's health.
+        self.offers = engine.view("imports apart from their health", self.imports, only_health_differs)
         # Steps for a rare feature read one of these, so that 200,000 other imports cost them nothing.
         self.flat_imports = engine.filter("flat imports", (self.imports,), attrgetter("origin.flat"))
         self.drained_imports = engine.filter(
             "drained imports", (self.imports,), lambda each: each.origin.share < WHOLE
         )
-        self.guarded_imports = engine.filter("guarded imports", (self.imports,), _is_guarded)
+        self.guarded_imports = engine.filter("guarded imports", (self.offers,), _is_guarded)
         self.guarded_by_service = engine.index(
             "guarded imports by service", self.guarded_imports, lambda key, _to: key[1:]
         )
@@ -142,7 +150,7 @@ class GlobalServices:
         self.flat_endpoints = accepted.endpoints  # by the keys of `imports`
         # This view hides the most frequent changes of an import, for example when the number of endpoints
         # changes or the peer becomes stale.
-        described = engine.view("descriptions of imports", self.imports, same_description)
+        described = engine.view("descriptions of imports", self.offers, same_description)
         self._takeovers = Takeovers(engine, given, hostnames=hostnames, scoped=self.scoped, imports=described)
         # By the keys of `imports`.
         self.taken_over: Collection[tuple[str, str], Definition] = self._takeovers.definitions
@@ -246,9 +254,16 @@ class GlobalServices:
 
     def imports_of(self, ctx: Context, key: str) -> list[Import]:
         """Return the imports that define the name with the resource name *key*."""
+        return self._defining(ctx, key, self.imports)
+
+    def offers_of(self, ctx: Context, key: str) -> list[Import]:
+        """Return the same as `imports_of`, for a reader that does not use their health."""
+        return self._defining(ctx, key, self.offers)
+
+    def _defining(self, ctx: Context, key: str, imports: Collection[tuple[str, str], Import]) -> list[Import]:
         definitions = ctx.find(self.definitions, key)
         keys = ((theirs.peer, f"{theirs.namespace}/{theirs.name}") for theirs in definitions if theirs.peer)
-        return [imported for found in keys if (imported := ctx.get(self.imports, found)) is not None]
+        return [imported for found in keys if (imported := ctx.get(imports, found)) is not None]
 
     def import_keys(self, key: str) -> list[tuple[str, str]]:
         """Return the keys of the imports that define a name, for `Collection.read_by`."""

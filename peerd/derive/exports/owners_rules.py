@@ -103,7 +103,7 @@ class OwnersRules:
         own = ctx.get(names.pairs.table, self._info.key)
         for host in own.backends if own and routes and peer.service.protection.outline else ():
             backend = service_of_host(host)
-            theirs = ctx.get(names.imports, (peer.origin.peer, backend))
+            theirs = ctx.get(names.offers, (peer.origin.peer, backend))
             parents = theirs.service.protection.route_parents if theirs else ()
             is_routed = service_digest(str(self._info.object)) in {each.service for each in parents}
             if is_routed and ctx.get(names.scoped, backend) is not None:

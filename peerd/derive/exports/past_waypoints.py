@@ -94,7 +94,7 @@ class PastWaypoints:
         self._exports = exports
         self._mixed = mixed  # the global names whose requests our waypoint may send on to peers
         self._info = given.info.table
-        self._imports = engine.index("imports behind a waypoint", names.imports, _if_behind_waypoint)
+        self._imports = engine.index("imports behind a waypoint", names.offers, _if_behind_waypoint)
         self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
         self._our_hop = engine.derive("identity of our hop", hop, self._own_gateway)
         self._foreign = ForeignWaypoints(engine, names, exports)

@@ -98,7 +98,7 @@ class RoutedPods:
             return not is_missing_service(ctx, self._given, host)
         return any(
             to.service.waypoint and to.service.protection.traffic_digests[:1] != (0,)
-            for to in self._names.imports_of(ctx, key_of_host(host))
+            for to in self._names.offers_of(ctx, key_of_host(host))
         )
 
     def _enters_no_waypoint(self, ctx: Context, info: ServiceInfo) -> bool:

@@ -66,7 +66,7 @@ class RemoteWorkloadEntries:
         # By cluster and the global service's resource name.
         self._origins = engine.index(
             "origins of remote endpoints",
-            engine.derive("origins of imports", given.global_services.imports, _import_facts),
+            engine.derive("origins of imports", given.global_services.offers, _import_facts),
             lambda _key, origin: [(origin.cluster, name) for name in origin.names],
         )
         self.table = engine.derive_many("generated workload entries", workloads, self._workload_entry)

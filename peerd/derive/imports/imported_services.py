@@ -6,7 +6,7 @@ and our segment.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from operator import eq
+from operator import itemgetter
 
 import msgspec
 
@@ -18,6 +18,7 @@ from peerd.derive.imports.foreign_accounts import ForeignAccounts
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.steps import Stepwise
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.alias_templates import TemplateValues, accept_aliases
 from peerd.derive.names.clusterset import TEMPLATE
@@ -180,7 +181,6 @@ class Imports:
         routed: RoutedNames,
     ) -> None:
         self._routed = routed
-        self._pairing = pairing
         self._settings = given.settings
         self._mesh = given.mesh
         self._segments = segments
@@ -198,11 +198,17 @@ class Imports:
         # The number of a peer's endpoints on our network, and the capacity of those that are ready.
         self.endpoints = engine.derive_many("endpoints of imports", by_host, self._of_present_host)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
-        # Mirrors change in one batch: istiod pushes only after the last change, and states in between would
-        # rewrite the entries of global names.
-        can_wait = eq if given.settings.mode.has_mirrors else _same_permissions
-        self._sources = engine.gradual("sources as imports see them", sources, can_wait, self._cost)
-        self.table = engine.derive("imports", given.inputs.imports, self._import)
+        # With mirrors, a service learns the health of all its peers in one step, so its calls move only once.
+        name = "sources as imports see them"
+        self._sources: Collection[str, Source] = (
+            Stepwise(engine, name, sources, _only_probes_differ, itemgetter(1))
+            if given.settings.mode.has_mirrors
+            else engine.gradual(name, sources, _same_permissions, self._cost)
+        )
+        self._pairings = engine.derive(
+            "pairings of waypoints", self._received, lambda ctx, key, to: shared(pairing(ctx, key[0], to))
+        )
+        self.table = engine.derive("imports", self._received, self._import, joined=(self._pairings,))
         self.diagnostics = engine.union(
             "problems of imports", self._links.diagnostics, self.accounts.diagnostics
         )
@@ -264,8 +270,8 @@ class Imports:
             imported = msgspec.structs.replace(imported, origin=origin)
         if service.capacity and all(place.network != source.network for place in service.capacity):
             imported = self._in_other_networks(ctx, imported)
-        if (pairing := self._pairing(ctx, key[0], service)) is not None:
-            imported = msgspec.structs.replace(imported, pairing=shared(pairing))
+        if (pairing := ctx.same(self._pairings)) is not None:
+            imported = msgspec.structs.replace(imported, pairing=pairing)
         if service.protection.closed_ports:
             imported = self._with_closed_ports(imported)
         if service.protection.routed_hosts:
@@ -432,16 +438,34 @@ def _same_permissions(old: Source, new: Source) -> bool:
     return new == msgspec.structs.replace(old, origin=origin, service_health=new.service_health)
 
 
-def _weighed_like(model: Origin, origin: Origin) -> Origin:
-    """Return *origin* with those fields of *model* that only decide how many calls its endpoints get."""
+def _only_probes_differ(old: Source, new: Source) -> bool:
+    """Return whether a peer has only another health. If its gateway comes or goes, no import can wait."""
+    has_address = {each.origin.gateway_health is not Health.NO_ADDRESS for each in (old, new)}
+    origin = _as_healthy_as(new.origin, old.origin)
+    unchanged = msgspec.structs.replace(old, origin=origin, service_health=new.service_health)
+    return len(has_address) == 1 and new == unchanged
+
+
+def only_health_differs(old: Import, new: Import) -> bool:
+    return new == msgspec.structs.replace(old, origin=_as_healthy_as(new.origin, old.origin))
+
+
+def _as_healthy_as(model: Origin, origin: Origin) -> Origin:
     return msgspec.structs.replace(
         origin,
-        stale=model.stale,
-        share=model.share,
-        locality=model.locality,
         gateway_health=model.gateway_health,
         pod_health=model.pod_health,
         service_health=model.service_health,
+    )
+
+
+def _weighed_like(model: Origin, origin: Origin) -> Origin:
+    """Return *origin* with those fields of *model* that only decide how many calls its endpoints get."""
+    return msgspec.structs.replace(
+        _as_healthy_as(model, origin),
+        stale=model.stale,
+        share=model.share,
+        locality=model.locality,
         admission=model.admission,
     )
 

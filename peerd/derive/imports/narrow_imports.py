@@ -36,15 +36,14 @@ def narrow_keys(imported: Import) -> dict[str, _Key]:
 
 
 class NarrowImports:
-    """One more import for each narrow name of *imports*. *scoped* has our own services."""
+    """One more import for each narrow name of *imports*, which all have some. *scoped* has our services."""
 
     def __init__(
         self, engine: Engine, *, imports: Collection[_Key, Import], scoped: Collection[str, ScopedService]
     ) -> None:
         self._scoped = scoped
-        with_names = engine.filter("imports with narrow names", (imports,), _has_names)
-        self.table = engine.derive_many("narrow imports", with_names, self._narrow)
-        self.diagnostics = engine.derive_many("narrow import diagnostics", with_names, self._check)
+        self.table = engine.derive_many("narrow imports", imports, self._narrow)
+        self.diagnostics = engine.derive_many("narrow import diagnostics", imports, self._check)
 
     def _narrow(self, ctx: Context, key: _Key, imported: Import) -> dict[_Key, Import]:
         if self._check(ctx, key, imported):
@@ -70,7 +69,7 @@ class NarrowImports:
         return {}
 
 
-def _has_names(imported: Import) -> bool:
+def has_narrow_names(imported: Import) -> bool:
     service = imported.service
     return (service.cluster_name or bool(service.pods)) and not service.waypoint
 

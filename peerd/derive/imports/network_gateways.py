@@ -180,7 +180,8 @@ class NetworkGateways:
         )
         # Imported endpoints read this view. When a large peer's gateway gets a new address, the peer's
         # endpoints are updated over several batches (D3).
-        self.gradual = engine.gradual("gateways as imports see them", self.by_network, _same_links)
+        ranked = engine.derive("gateways with their relative health", self.by_network, _with_relative_health)
+        self.gradual = engine.gradual("gateways as imports see them", ranked, _same_links)
         # Workloads name one gateway of their network. Its new address also reaches them over several batches.
         chosen = engine.derive("gateway of each network", self.by_network, self._choose)
         self.chosen = engine.gradual("gateways as workloads see them", chosen, _same_links)
@@ -191,7 +192,7 @@ class NetworkGateways:
         return chosen[0].address if chosen else None
 
     def for_calls(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
-        """Return the gateways into *network* that lead to a peer, whatever their health."""
+        """Return the gateways into *network* that lead to a peer. Their health is only for `healthiest`."""
         return self._select(ctx, peer, network, ctx.find(self.gradual, network))
 
     def best_health(self, ctx: Context, peer: str, network: str) -> Health:
@@ -201,7 +202,7 @@ class NetworkGateways:
         )
 
     def present(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
-        """Return the same as `for_calls`, but a change reaches the reader at once."""
+        """Return the same as `for_calls`, with the real health. A change reaches the reader at once."""
         # Many peers may share a network, so look at all its gateways only if that is needed.
         gateways = tuple(each for each in ctx.find(self._by_link, peer) if each.network == network)
         if self._beside_istiod or not gateways:
@@ -293,6 +294,15 @@ class NetworkGateways:
         chosen = chosen or min(gateways, key=lambda gateway: oldest_first(gateway.created))
         # Health is left out, so that a failed probe does not derive all workloads of the network again.
         return (msgspec.structs.replace(chosen, health=Health.GOOD),)
+
+
+def _with_relative_health(
+    _ctx: Context, _network: str, gateways: tuple[NetworkGateway, ...]
+) -> tuple[NetworkGateway, ...]:
+    """Hide a health that all *gateways* share. The imports have it, and would otherwise be derived twice."""
+    if len({each.health for each in gateways}) > 1:
+        return gateways
+    return tuple(msgspec.structs.replace(each, health=Health.GOOD) for each in gateways)
 
 
 def _same_links(old: tuple[NetworkGateway, ...], new: tuple[NetworkGateway, ...]) -> bool:

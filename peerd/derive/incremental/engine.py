@@ -80,6 +80,7 @@ class Engine:
     def __init__(self) -> None:
         self.runs = 0
         self.revision = 0
+        self.has_more_steps = False  # the batch is a step of a large change, and not its last (steps.py)
         self.faults: dict[tuple[str, Any], Exception] = {}
         self._collections: list[Collection[Any, Any]] = []
         self._memos: list[Memo[Any, Any]] = []
@@ -246,7 +247,7 @@ class Engine:
         """
         if self._steps is None:
             queue, self._queue, self._finished = self._queue, [], False
-            self._steps = self._run(queue)
+            self._steps, self.has_more_steps = self._run(queue), False
         for _ in islice(self._steps, 0, None, 8):
             if should_yield():
                 return False

@@ -6,6 +6,7 @@ engine.py makes and runs the collections. graph.py defines each kind.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, ValuesView
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 if TYPE_CHECKING:
@@ -61,8 +62,8 @@ class _Edge:
         self.table.unwatched(key)
 
 
-# The look-ups that were made to derive one record: edge, key, edge, key, ... The tuple is flat, because there
-# may be 50,000 such tuples.
+# The look-ups that were made to derive one record: edge, key, edge, key, ... Each pair occurs once. The
+# tuple is flat, because there may be 50,000 such tuples.
 _Lookups = tuple[Any, ...]
 
 
@@ -169,14 +170,14 @@ class Context:
 
     def __init__(self, owner: Collection[Any, Any]) -> None:
         self._owner = owner
-        self._lookups: list[Any] = []
+        self._lookups: dict[tuple[_Edge, Any], None] = {}
         self._key: Any = None
 
     def get(self, table: Collection[K, V], key: K) -> V | None:
         """Return the record of *key* in *table*, or None. For an index, that is a tuple of the members."""
         edge = table._edges.get(self._owner) or table.edge(self._owner)  # noqa: SLF001 - the hot path
         if edge.is_stored:
-            self._lookups += (edge, key)
+            self._lookups[edge, key] = None
         return table.values.get(key)
 
     def find(self, index: Collection[K2, tuple[V2, ...]], key: K2) -> tuple[V2, ...]:
@@ -186,7 +187,7 @@ class Context:
     def ask(self, memo: Memo[K, V], argument: K) -> V:
         """Return the memo's result for *argument*. The first call computes it."""
         edge = memo._edges.get(self._owner) or memo.edge(self._owner)  # noqa: SLF001 - the hot path
-        self._lookups += (edge, argument)
+        self._lookups[edge, argument] = None
         try:
             return memo.values[argument]
         except KeyError:
@@ -213,7 +214,7 @@ class Tracked(Collection[K, V]):
         inputs change.
         """
         context = self._context
-        context._key, context._lookups = key, []  # noqa: SLF001 - a context belongs to its collection
+        context._key, context._lookups = key, {}  # noqa: SLF001 - a context belongs to its collection
         self.engine.runs += 1
         return context
 
@@ -238,26 +239,26 @@ class Tracked(Collection[K, V]):
         self.engine.faults.pop((self.name, key), None)
 
     def _remember(self, key: Any) -> None:
-        before, lookups = self._lookups.get(key, ()), tuple(self._context._lookups)  # noqa: SLF001
+        before, pairs = self._lookups.get(key, ()), self._context._lookups  # noqa: SLF001
+        lookups = tuple(chain.from_iterable(pairs)) if pairs else ()
         if before == lookups:
             return
-        pairs = iter(lookups)  # an iterator avoids copies in the common case of a new key
-        for edge in pairs:
-            edge.add(next(pairs), key)
+        for pair in zip(before[::2], before[1::2], strict=True) if before else ():
+            if pair in pairs:
+                del pairs[pair]
+            else:
+                pair[0].forget(pair[1], key)
+        for edge, looked_at in pairs:  # only the new ones are left
+            edge.add(looked_at, key)
         if lookups:
             # Neighbours, such as the services of one peer, often read the same records. They share one tuple.
             self._lookups[key] = self._last = self._last if lookups == self._last else lookups
         else:
             self._lookups.pop(key, None)
-        if before:
-            kept = set(zip(lookups[::2], lookups[1::2], strict=True))
-            for edge, looked_at in dict.fromkeys(zip(before[::2], before[1::2], strict=True)):
-                if (edge, looked_at) not in kept:
-                    edge.forget(looked_at, key)
 
     def _forget(self, key: Any) -> None:
         before = self._lookups.pop(key, ())
-        for edge, looked_at in dict.fromkeys(zip(before[::2], before[1::2], strict=True)) if before else ():
+        for edge, looked_at in zip(before[::2], before[1::2], strict=True) if before else ():
             edge.forget(looked_at, key)
 
 

@@ -25,7 +25,7 @@ def needed_bridge_ports(engine: Engine, given: GivenNames) -> Collection[tuple[s
         """Return True if some istiod's sidecars need the gateway's port for sidecars, or else None."""
         return SIDECARS_NEED_OWN_PORT.affects_any(istiod_versions(ctx.get(given.inputs.istiod, ONLY))) or None
 
-    bridges = engine.aggregate("bridges by link and port", (given.global_services.imports,), _bridge_port)
+    bridges = engine.aggregate("bridges by link and port", (given.global_services.offers,), _bridge_port)
     return engine.derive("ports of bridges that istiod needs", bridges, is_needed)
 
 

@@ -17,6 +17,7 @@ from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth, healthiest
 from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.steps import AfterSteps
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.mirrors.bridge_ports import needed_bridge_ports
@@ -192,7 +193,9 @@ class MirrorNetworks:
         self.of_ztunnels = engine.derive(
             "networks of mirrors", peers, lambda _c, _k, to: to.network_of_ztunnels
         )
-        self.switched_off = engine.derive("peers behind a healthier one", peers, self._is_switched_off)
+        # The switch acts on all names at once, so it waits for the WorkloadEntries of those that avoid it.
+        outranked = engine.derive("peers behind a healthier one", peers, self._is_switched_off)
+        self.switched_off = AfterSteps(engine, "peers that are switched off", outranked)
         self.gateways = engine.derive_many(
             "gateways of mirrors", peers, self._objects, joined=(self.switched_off,)
         )

@@ -73,22 +73,27 @@ class PlaceholderPods:
         # istiod lists the gateway once for each locality, and Envoy keeps only the first. So that one needs
         # the whole weight. The others would only take from it where a rule distributes requests by region.
         listed = (weights if peer.status.splitting_rule else {}) | {first: envoy_weight}
-        pods = {
-            kind: self._add_pod(*kind, labels)
-            for kind in _identities_and_localities(peer.identities, weights, listed)
-        }
+        ports = self._common_ports() if envoy_weight else ()
+        kinds = list(_identities_and_localities(peer.identities, weights, listed))
+        spread = self._spread
+        has_fallback = (
+            spread and spread.has_fallback and not (spread.only_renews or peer.status.splitting_rule)
+        )
+        account = self._take_account(kinds) if has_fallback and ports else ""
+        pods = {kind: self._add_pod(*kind, labels) for kind in kinds}
         by_locality = {locality: pod for (_, locality), pod in reversed(pods.items())}
         called = {by_locality[locality]: weight for locality, weight in listed.items()}
-        if peer.envoy.may_pass_peer_routes:
+        # Beside a fallback, the subzone of the spreading Pods already changes with the way of the requests.
+        if peer.envoy.passes_peer_routes if has_fallback else peer.envoy.may_pass_peer_routes:
             # This Pod exists in advance. If it came with the slice, Envoys could be left without an endpoint.
             kind = peer.identities[0], locality_via_waypoint(first)
             pods[kind] = self._add_pod(*kind, labels)
-            if peer.envoy.passes_peer_routes:
+            if peer.envoy.passes_peer_routes and not has_fallback:
                 called = {pods[kind]: envoy_weight}
-        ports = self._common_ports() if envoy_weight else ()
-        if (spread := self._spread) and ports:
+        if spread and ports:
             parts = [{pod: weight} for pod, weight in called.items()] if spread.only_renews else [called]
-            called = dict(item for part in parts for item in self._add_spreading_pods(part, spread).items())
+            added = (self._add_spreading_pods(part, spread, account) for part in parts)
+            called = dict(item for part in added for item in part.items())
         endpoints = [
             to for pod, weight in called.items() for to in repeat_endpoint(pod, weight if ports else 1)
         ]
@@ -101,13 +106,25 @@ class PlaceholderPods:
                 self._target.name, (), (), bare=peer.weight - len(pods)
             )
 
+    def _take_account(self, kinds: list[tuple[str, Locality]]) -> str:
+        """Remove an identity from *kinds* that the spreading Pods can give, and return its account, or "".
+
+        That saves a Pod. ztunnels do not get the spreading Pods, which are in the first identity's namespace.
+        """
+        identities = [parse_spiffe_id(identity) for identity, _ in kinds]
+        for position in () if self._for_ztunnels else range(1, len(kinds)):
+            if identities[position].namespace == identities[0].namespace:
+                del kinds[position]
+                return shared(identities[position].service_account)
+        return ""
+
     def _add_spreading_pods(
-        self, called: Mapping[MirrorEndpoint, int], spread: Spread
+        self, called: Mapping[MirrorEndpoint, int], spread: Spread, account: str
     ) -> dict[MirrorEndpoint, int]:
         """Add a Pod for each group of the gateway's endpoints. Return the new weight of each Pod.
 
         The *called* Pods keep their names, so istiod always has some Pod. It notices their new locality when
-        it computes the slice again for an added one.
+        it computes the slice again for an added one. The added Pods have the *account*, if there is one.
         """
         peer, (plain, weight) = self._peer, next(iter(called.items()))
         key = peer.cluster, "pods", plain.namespace, plain.pod
@@ -118,16 +135,21 @@ class PlaceholderPods:
         if peer.status.splitting_rule and not spread.only_renews:
             locality = Locality(usual.locality.region)  # the plain endpoints keep their zones for the rule
         elif spread.has_fallback:
-            self.objects[key] = replace(usual, locality=spread.fallback_locality(locality))
+            self.objects[key] = replace(usual, locality=shared(spread.fallback_locality(locality)))
         else:
             called = {}
         weights = dict(called)
         for group in spread.groups(peer.cluster, network_of_envoys(peer), locality, weight):
             labels = shared(tuple((dict(usual.labels) | {keys.NETWORK: group.network}).items()))
-            name = mirrored_name(self._target.name, repr((plain.pod, group.locality, labels)))
+            name = mirrored_name(self._target.name, repr((plain.pod, group.locality, labels)) + account)
             added = MirrorEndpoint(unused_address_for(name), plain.namespace, name, only_for_envoys=True)
             self.objects[peer.cluster, "pods", plain.namespace, name] = replace(
-                usual, addresses=(added.address,), locality=group.locality, labels=labels, service=""
+                usual,
+                addresses=(added.address,),
+                account=account or usual.account,
+                locality=shared(group.locality),
+                labels=labels,
+                service="",
             )
             weights[added] = group.weight
         return weights

@@ -22,6 +22,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.endpoint_groups import Spread, network_size
 from peerd.derive.mirrors.networks import SpreadNetwork, network_of_envoys, private_network, switched_network
+from peerd.derive.mirrors.spread_budget import cap_for
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, LoadAssignment, NameFacts, PeerAssignment
 from peerd.derive.subsets.records import SubsetAssignment, spread_key
@@ -100,7 +101,7 @@ class Spreading:
         )
         sizes = engine.derive("sizes of demands", counts, lambda _ctx, key, total: (*key, total.amount))
         all_sizes = engine.index("sizes of all demands", sizes, lambda _key, _size: (ONLY,))
-        self._cap = engine.derive("cap on gateway endpoints", all_sizes, _cap)
+        self._cap = engine.derive("cap on gateway endpoints", all_sizes, lambda _c, _k, to: cap_for(to))
         links = engine.aggregate("number of links", (given.gateways.remote,), lambda _key, _link: [(ONLY, 1)])
         self._has_many_links = engine.derive(
             "too many links for all sizes",
@@ -185,9 +186,8 @@ class Spreading:
     def _within_limits(self, ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> _SpreadDemand:
         """Return *demand* with its number of endpoints adjusted to the limits for all hostnames and peers."""
         cap = ctx.get(self._cap, ONLY)
-        endpoints = (
-            min(demand.spread.endpoints, max(1, cap // demand.ports)) if cap else demand.spread.endpoints
-        )
+        most = cap.allows(demand.at_failover, demand.ports) if cap else demand.at_failover
+        endpoints = min(demand.spread.endpoints, most)
         rounds_up = ctx.get(self._has_many_links, ONLY) is not None
         return replace(demand, spread=replace(demand.spread, endpoints=endpoints, rounds_up=rounds_up))
 
@@ -324,22 +324,6 @@ def _sum_of_counts(counts: Sequence[int]) -> int:
     """Return a count that each step of *counts* changes by one. The sums 5, 6 and 7 become 3, 2 and 1."""
     parts = sum(counts) % (2 * RENEWAL_PARTS)
     return min(parts, 2 * RENEWAL_PARTS - parts)
-
-
-def _cap(_ctx: Context, _key: object, sizes: Sequence[tuple[int, int, int]]) -> int | None:
-    """Return the most endpoints that one peer gets for all ports of one name, or None below the total limit.
-
-    Each of *sizes* has the endpoints that a port needs, the number of ports, and how often that occurs.
-    """
-
-    def total(cap: int) -> int:
-        """Return the number of gateway endpoints that spread requests under this *cap*."""
-        return sum(min(endpoints * ports, cap) * times for endpoints, ports, times in sizes if endpoints > 1)
-
-    cap = largest = 1 << SPREAD_ENDPOINTS_TOTAL.value.bit_length()
-    while cap > 1 and total(cap) > SPREAD_ENDPOINTS_TOTAL.value:
-        cap //= 2
-    return cap if cap < largest else None
 
 
 def _largest_networks(

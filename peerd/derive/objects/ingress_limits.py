@@ -73,7 +73,7 @@ class IngressLimits:
             if self._waypoints is None:  # only mirrors give our waypoint's Service the endpoints of peers
                 return []
             return self._waypoints.stand_ins(ctx, info)
-        imports = self._names.imports_of(ctx, f"{info.object.namespace}/{host}")
+        imports = self._names.offers_of(ctx, f"{info.object.namespace}/{host}")
         return [to for to in imports if to.admits_envoys(behind_our_waypoint=guarded)]
 
 

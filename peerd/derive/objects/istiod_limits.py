@@ -78,7 +78,7 @@ class SidecarCallers:
         self, engine: Engine, given: GivenNames, *, workloads: tuple[Collection[str, Workload], ...]
     ) -> None:
         self._crosses_networks = given.settings.mode.istiod_is_multi_network
-        imports = given.global_services.imports
+        imports = given.global_services.offers
         self._has_any = engine.distinct("whether sidecars miss imports", (imports,), self._unreached)
         self.by_namespace = sidecars = engine.aggregate(
             "sidecars by namespace", workloads, _namespace_of_sidecar

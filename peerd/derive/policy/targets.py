@@ -1,6 +1,7 @@
 """Where a policy or a route applies. To istiod, each name of a service is a target of its own."""
 
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import NamedTuple
 
 from peerd.derive import labels
@@ -70,9 +71,13 @@ def targets_of(references: Iterable[TargetReference], namespace: str) -> tuple[P
 
 def host_targets(host: str, namespace: str) -> list[Place]:
     """Return the targets by which an object in *namespace* can name *host*, the most exact first."""
-    parts = host.split(".")
-    wildcards = (".".join(("*", *parts[at:])) for at in range(1, len(parts) + 1))
-    return [Place(HOSTNAME, namespace, each) for each in (host, *wildcards)]
+    return [Place(HOSTNAME, namespace, host), *_wildcard_targets(tuple(host.split(".")[1:]), namespace)]
+
+
+@lru_cache(maxsize=1 << 10)
+def _wildcard_targets(domain: tuple[str, ...], namespace: str) -> tuple[Place, ...]:
+    """Return the wildcards over a *domain*. Services share them, because the engine stores each look-up."""
+    return tuple(Place(HOSTNAME, namespace, ".".join(("*", *domain[at:]))) for at in range(len(domain) + 1))
 
 
 def entry_reference(name: str) -> str:

@@ -55,7 +55,7 @@ class LeftOutPeers:
             joined=(names.imports, names.flat_endpoints),
         )
         self._offers = engine.index("unusual offers by service", offers, lambda key, _offer: key[1:])
-        self._with_pods = engine.distinct("services with Pods in peers", (names.imports,), _service_with_pods)
+        self._with_pods = engine.distinct("services with Pods in peers", (names.offers,), _service_with_pods)
 
     def explain(self, ctx: Context, scoped: ScopedService, local: Diagnostic) -> Diagnostic | None:
         """Return the problem that replaces *local*, which says why the Service has no endpoint here.

@@ -26,6 +26,7 @@ from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.protection import grant_for
+from peerd.model.record import shared
 
 
 class PeerWaypoints:
@@ -42,6 +43,12 @@ class PeerWaypoints:
         bindings = engine.derive_many("services of shared waypoints", self._hostnames, self._bindings)
         self._guarded = engine.index("services that a waypoint guards", bindings, lambda key, _info: key[:1])
         self._would_relay = exports.relays.would_relay
+        self._bypassed = engine.derive(
+            "waypoints that ours may bypass",
+            names.guarded_by_service,
+            self._links_to_bypass,
+            joined=(names.scoped,),
+        )
         self.diagnostics = (
             exports.relays.diagnostics,
             engine.derive_many("waypoints that would relay", exports.relays.restricted, self._check_relays),
@@ -140,28 +147,35 @@ class PeerWaypoints:
         return None if scoped is None else WaypointRules(ctx, self._names.traffic, scoped)
 
     def _may_bypass(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
-        """Return whether the local waypoint may bypass the peer's, and go straight to the Pods there.
+        """Return whether the local waypoint may bypass the peer's, and go straight to the Pods there."""
+        return imported.origin.peer in (ctx.get(self._bypassed, str(info.object)) or ())
+
+    def _links_to_bypass(self, ctx: Context, _key: str, imports: tuple[Import, ...]) -> frozenset[str] | None:
+        """Return the links of the peers whose waypoint for one service the local one may bypass.
 
         It needs a grant from the peer, the same policies, and routes that can replace the peer's.
         """
-        told, needed = imported.service.protection, self._grants(ctx, info)
-        return (
-            self._settings.sends_digests
-            and not told.restricted
-            and bool(needed)
-            and needed.issubset(told.grants)
-            and imported.pairing.is_equal
-            and (ours := self._rules(ctx, info)) is not None
-            and (imported.pairing.may_differ or ours.replace_those_of(imported.service))
+        scoped = ctx.same(self._names.scoped) if self._settings.sends_digests else None
+        if scoped is None or not (needed := self._grants(ctx, scoped.info)):
+            return None
+        ours = WaypointRules(ctx, self._names.traffic, scoped)
+        links = frozenset(
+            to.origin.peer
+            for to in imports
+            if not to.service.protection.restricted
+            and needed.issubset(to.service.protection.grants)
+            and to.pairing.is_equal
+            and (to.pairing.may_differ or ours.replace_those_of(to.service))
         )
+        return shared(links)
 
     def _has_outdated_grant(self, ctx: Context, imported: Import) -> bool:
         """Return whether a peer still lets the local waypoint bypass its own despite different policies."""
         told = imported.service.protection
-        scoped = ctx.get(self._names.scoped, imported.service.resource_name) if told.grants else None
-        if scoped is None or not told.waypoint_digest or imported.pairing.is_equal:
+        if not told.grants or not told.waypoint_digest or imported.pairing.is_equal:
             return False
-        return not self._grants(ctx, scoped.info).isdisjoint(told.grants)
+        scoped = ctx.get(self._names.scoped, imported.service.resource_name)
+        return scoped is not None and not self._grants(ctx, scoped.info).isdisjoint(told.grants)
 
     def _skipping_routes(self, ctx: Context, info: ServiceInfo, host: str) -> tuple[TrafficObject, ...]:
         """Return the routes by which an ingress gateway skips policies or routes of a service's waypoint.
@@ -182,8 +196,8 @@ class PeerWaypoints:
     def _guards(self, ctx: Context, peer: str, info: ServiceInfo) -> bool:
         """Return whether *peer* shares a local service too, and enforces its policies on all ports."""
         key = peer, str(info.object)
-        shared, imported = ctx.get(self._names.taken_over, key), ctx.get(self._names.imports, key)
-        if shared is None or shared.key != info.key or imported is None:
+        named, imported = ctx.get(self._names.taken_over, key), ctx.get(self._names.offers, key)
+        if named is None or named.key != info.key or imported is None:
             return False
         if imported.service.protection.closed_ports:
             return False
@@ -206,7 +220,7 @@ class PeerWaypoints:
         """Return a warning if a Service has sticky sessions that would break in some peers."""
         info = scoped.info
         rules = self._names.traffic.sticky_rules(ctx, info.object.namespace, info.service.hostname)
-        imports = self._names.imports_of(ctx, info.key) if rules else ()
+        imports = self._names.offers_of(ctx, info.key) if rules else ()
         serving = (to for to in imports if to.service.capacity or to.service.sidecars)
         clusters = [to.origin.cluster for to in serving if self._loses_sessions(ctx, info, to)]
         if not clusters:
@@ -221,7 +235,7 @@ class PeerWaypoints:
         routes = self._skipping_routes(ctx, info, info.service.hostname) if scoped.waypoint else ()
         if not routes or self._names.traffic.from_owner(ctx, info, routes):
             return {}
-        imports = self._names.imports_of(ctx, info.key)
+        imports = self._names.offers_of(ctx, info.key)
         clusters = [to.origin.cluster for to in imports if self._may_bypass(ctx, info, to)]
         kind = WaypointProblem.IngressEntersPeerWaypoint
         return keyed(
@@ -234,7 +248,7 @@ class PeerWaypoints:
         It is a problem only if the owner wants to move calls, or can remove the cause in this cluster.
         """
         info = scoped.info
-        imports = self._names.imports_of(ctx, info.key) if scoped.waypoint else ()
+        imports = self._names.offers_of(ctx, info.key) if scoped.waypoint else ()
         waiting = [to for to in imports if self._waits_for_grant(ctx, info, to, info.service.hostname)]
         if not waiting or not self._grants(ctx, info):
             return {}
@@ -269,7 +283,7 @@ class PeerWaypoints:
         waypoint = ctx.get(self._hostnames, key)
         gaps = [
             (imported.origin.cluster, info)
-            for imported in self._names.imports_of(ctx, key)
+            for imported in self._names.offers_of(ctx, key)
             for info in self._unguarded_by(ctx, imported.origin.peer, key)
         ]
         if waypoint is None or not gaps:

@@ -52,7 +52,7 @@ class PolicyConflicts:
             others = [
                 to
                 for name in (scoped.info.key, scoped.definition.key)
-                for to in self._names.imports_of(ctx, name)
+                for to in self._names.offers_of(ctx, name)
                 if not any(grant_for(to.origin.cluster, each) in grants for each in to.service.identities)
             ]
             problems = [replace(each, message=f"{each.message}; equal waypoints pass") for each in problems]

@@ -198,7 +198,7 @@ class RemoteEndpoints:
         given.global_services.ports.read_by(self.wire, import_keys)
         routing.ranks.reduced.read_by(self.wire, lambda place: import_keys(without_stand_in(place[0])))
         # Problems are checked per peer, because all services of a peer have the same problems.
-        origins = engine.aggregate("origins of imports", (imports,), _origin)
+        origins = engine.aggregate("origins of imports", (given.global_services.offers,), _origin)
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)
 
     def standbys(self, engine: Engine) -> Collection[str, Workload]:

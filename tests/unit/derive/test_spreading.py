@@ -8,6 +8,7 @@ import pytest
 from msgspec import convert
 from msgspec.structs import replace
 
+from peerd.derive.mirrors.spread_budget import cap_for
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
 from peerd.model.changes import ObjectChange, PortOverrideChange, RenewedPartsChange
 from peerd.model.kube.ingress import Ingress
@@ -321,6 +322,18 @@ def test_over_the_total_limit_only_the_largest_services_lose_endpoints():
     change(mesh, "west", wide[-1])
     assert mesh.east.codes("Service/shop/wide0") == ["RequestsDoNotSpread"]
     assert (len(of_west(mesh, "wide0.shop.svc.cluster.local")), len(of_west(mesh))) == (40, 10)
+
+
+@pytest.mark.parametrize("small", [12_490, 18_000, 24_990, 100_000])
+def test_a_large_service_still_spreads_beside_very_many_small_ones(small):
+    cap = cap_for([(4, 1, small), (60, 1, 9)])
+    of_small, of_large = cap.allows(4, 1), cap.allows(60, 1)
+    assert of_large >= 15
+    assert 9 * of_large + (small * of_small if of_small > 1 else 0) <= SPREAD_ENDPOINTS_TOTAL.value
+
+
+def test_a_peer_that_announces_only_large_services_takes_no_endpoint_from_small_ones():
+    assert cap_for([(4, 1, 2_000), (60, 4, 2_000)]).allows(4, 1) == 4
 
 
 @pytest.mark.parametrize("flat", [False, True])

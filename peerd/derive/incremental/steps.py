@@ -1,0 +1,65 @@
+"""Splits one large change into steps, so that its first results can be used while the others are derived.
+
+Each step is a batch. Unlike with a gradual view, readers that belong together stay in one step, and what must
+not see half of the change can wait for the last one.
+"""
+
+from collections.abc import Callable, Hashable
+from itertools import islice
+from typing import Any
+
+from peerd.derive.incremental.engine import Engine
+from peerd.derive.incremental.graph import Union, View
+from peerd.derive.incremental.tables import Collection, K, V
+
+GROUPS_IN_STEP = 64
+
+
+class Stepwise(View[K, V]):
+    """A view whose readers run in steps if `can_wait(old, new)` is true, and otherwise all at once.
+
+    Readers with the same `group(reader's key)` run in the same step, even if they read different records.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        name: str,
+        source: Collection[K, V],
+        can_wait: Callable[[V, V], bool],
+        group: Callable[[Any], Hashable],
+    ) -> None:
+        super().__init__(engine, name, source, can_wait)
+        self._group = group
+        self._waiting: dict[Hashable, list[tuple[Collection[Any, Any], Any]]] = {}
+
+    def _changed(self, key: K, old: V | None, new: V | None) -> None:
+        if old is None or new is None or not self._same_part(old, new):
+            self._announce(key, old, new)
+            return
+        for dependent, edge in self._edges.items():
+            for reader in edge.of(key):
+                self._waiting.setdefault(self._group(reader), []).append((dependent, reader))
+        self.dirty[None] = None
+
+    def run(self, _key: Any) -> None:
+        """Mark the readers of the next step dirty. The view stays dirty while more of them wait."""
+        for group in list(islice(self._waiting, GROUPS_IN_STEP)):
+            for dependent, reader in self._waiting.pop(group):
+                dependent.dirty[reader] = None
+        if self._waiting:
+            self.dirty[None] = None
+            self.engine.has_more_steps = True
+
+
+class AfterSteps(Union[K, V]):
+    """The records of *source*, which change here only with the last step. Make it after each `Stepwise`."""
+
+    def __init__(self, engine: Engine, name: str, source: Collection[K, V]) -> None:
+        super().__init__(engine, name, (source,))
+
+    def run(self, key: K) -> None:
+        if self.engine.has_more_steps:
+            self.dirty[key] = None
+        else:
+            super().run(key)
