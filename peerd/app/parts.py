@@ -10,6 +10,7 @@ from time import monotonic, time
 from typing import TYPE_CHECKING, Protocol
 
 from peerd.model.clock import Clock
+from peerd.model.diagnostic import Diagnostic
 from peerd.probes.base import Probe
 from peerd.probes.handshakes import TlsProbe
 from peerd.sources.base import Source
@@ -86,3 +87,5 @@ class Parts:
     """The API server, if the objects come from one."""
     disk: Disk = field(default_factory=Disk)
     inventories: "tuple[Inventory, ...]" = ()
+    memory_problems: Callable[[], tuple[Diagnostic, ...]] = tuple
+    """Returns a warning while the process is near its memory limit."""

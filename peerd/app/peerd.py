@@ -332,6 +332,7 @@ class Peerd(Components):
             self.awaited_peers.update(self.ads.withheld(), self.federation.unsynced())
             self._trust.update()
             self.problems.replace("ztunnels", self.ads.older.problems())
+            self.problems.replace("memory", self.parts.memory_problems())
             if not freed and not self.federation.unsynced():
                 self._allocator.free_unused()
                 self.pipeline.submit(())

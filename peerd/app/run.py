@@ -19,6 +19,7 @@ from peerd.app.parts import Parts, SystemClock
 from peerd.app.peerd import Peerd
 from peerd.inventories.choose import choose_inventories
 from peerd.model.config import ServeConfig
+from peerd.observe.memory import MemoryWatch
 from peerd.sources.choose import choose
 from peerd.transport.tasks import cancel_all
 
@@ -78,10 +79,17 @@ async def _serve(config: ServeConfig) -> int:
 async def _parts(config: ServeConfig) -> Parts:
     inventories = choose_inventories(config)
     if not config.source.startswith("kube"):
-        return Parts(choose(config.source), inventories=inventories)
+        return Parts(choose(config.source), inventories=inventories, memory_problems=MemoryWatch().problems)
     random, clock = SystemRandom(), SystemClock()
     kube = await connect(config, clock, random)
-    return Parts(kube.source(config, random), clock, random, kube=kube, inventories=inventories)
+    return Parts(
+        kube.source(config, random),
+        clock,
+        random,
+        kube=kube,
+        inventories=inventories,
+        memory_problems=MemoryWatch().problems,
+    )
 
 
 async def _unless_stopped(

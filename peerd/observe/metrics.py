@@ -19,6 +19,7 @@ from peerd.model.routing import Affected
 from peerd.model.troubles import CallState, Trouble
 from peerd.observe.debug import PublishingView, Snapshot
 from peerd.observe.istiod_metrics import family, istiod_metrics, short
+from peerd.observe.memory import memory_limit
 from peerd.observe.mesh import linked_clusters
 from peerd.publish.gateway_conditions import Path
 
@@ -66,6 +67,7 @@ def _collect(snapshot: Snapshot) -> Iterator[Metric]:
     if snapshot.mirrors.mirrors:
         yield from _mirrors(snapshot)
     yield from _limits()
+    yield GaugeMetricFamily("peerd_memory_limit_bytes", "The container's limit, or 0.", memory_limit())
     yield from _PROCESS.collect()
 
 

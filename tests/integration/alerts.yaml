@@ -393,3 +393,23 @@ tests:
               summary: No cluster has a Pod for batch
               description: Its calls fail. If it is scaled to zero on purpose, silence this alert for that host.
               runbook_url: docs/reference/checks.md#calls
+
+  - name: one replica nears its memory limit
+    interval: 1m
+    input_series:
+      - {series: 'peerd_memory_limit_bytes{cluster="east",instance="a"}', values: 805306368x20}
+      - {series: 'peerd_memory_limit_bytes{cluster="east",instance="b"}', values: 1610612736x20}
+      - {series: 'peerd_problems{cluster="east",instance="a",code="MemoryNearLimit",severity="warning"}', values: _x10 1x10}
+      - {series: 'peerd_problems{cluster="east",instance="b",code="NotReady",severity="warning"}', values: 1x20}
+    alert_rule_test:
+      - {alertname: PeerdMemoryNearLimit, eval_time: 9m, exp_alerts: []}
+      - alertname: PeerdMemoryNearLimit
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {cluster: east, severity: warning}
+            exp_annotations:
+              summary: peerd has reached 80 % of its memory limit
+              description: >-
+                All replicas hold the same data, so they may be killed together. Choose a larger `size` in the chart
+                peerd, or set resources.limits.memory=1536Mi along with the requests.
+              runbook_url: docs/platform/sizing.md#peerd

@@ -19,6 +19,12 @@ class ProcessProblem(Area):
         "grant it to ServiceAccount {account}; see the ClusterRole and the Roles in the chart or in"
         " manifests/base",
     )
+    MemoryNearLimit = Warn[int, int](
+        "a replica of peerd has reached 80 % of its memory limit of {limit} MiB; the others hold the same"
+        " data, so all may be killed together",
+        "choose a larger `size` in the chart peerd, or set resources.limits.memory={wanted}Mi along with the"
+        " requests",
+    )
     WriteRefused = Error[str](
         "{reason}",
         "see the reason; peerd tries again",

@@ -47,7 +47,7 @@ def check_of(problem: Diagnostic) -> str:
 def finding_of(problem: Diagnostic) -> Finding:
     place = ", ".join(filter(None, (problem.where, problem.object, problem.field)))
     finding = found(problem, works=_STILL_WORKS.get(check_of(problem), ""))
-    return replace(finding, text=f"{place}: {problem.message}")
+    return replace(finding, text=f"{place}: {problem.message}" if place else problem.message)
 
 
 def not_shown(check: str, clusters: Iterable[ClusterFacts], lines: Iterable[Line]) -> Iterator[Finding]:

@@ -276,6 +276,20 @@ groups:
             that reaches it is affected.
           runbook_url: docs/reference/limits.md#limits-of-peerd
 
+      - alert: PeerdMemoryNearLimit
+        expr: |-
+          ceil(2 / 1048576 * max by (cluster) (
+            peerd_memory_limit_bytes and ignoring (code, severity) peerd_problems{code="MemoryNearLimit"}
+          ))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: peerd has reached 80 % of its memory limit
+          description: >-
+            All replicas hold the same data, so they may be killed together. Choose a larger `size` in the chart
+            peerd, or set resources.limits.memory={{ $value }}Mi along with the requests.
+          runbook_url: docs/platform/sizing.md#peerd
+
       - alert: PeerdProblems
         expr: max by (cluster) (peerd_diagnostics{severity="error"}) > 0
         for: 15m
