@@ -87,6 +87,7 @@ from peerd.derive.routing.unusual_routes import affected_by_links, by_link, unus
 from peerd.derive.routing.weights import Weights
 from peerd.derive.subsets.assignments import SubsetAssignments
 from peerd.derive.subsets.clusters import clusters_of_subsets
+from peerd.derive.subsets.envoy_shares import EnvoyShares
 from peerd.derive.subsets.gateway_routes import SubsetGatewayRoutes
 from peerd.derive.subsets.status import SubsetStatuses
 from peerd.derive.workloads.endpoints import Endpoints
@@ -334,8 +335,11 @@ class World:
         self._commit_as("mirror_uses", mirrors.uses)
         self._commit_as("envoy_pools", mirrors.envoy_pools)
         self._commit_as("gateway_replicas", gateway_replicas(engine, given))
-        routes = engine.derive("unusual routes by name", assignments, lambda _c, _k, to: to.routes or None)
-        backends = Backends(engine, given, tables.routing, assignments, self._serve_subsets(given, subsets))
+        shares = EnvoyShares(engine, given, tables, assignments, subsets.table)
+        self._report(shares.diagnostics)
+        shown = shares.assignments
+        routes = engine.derive("unusual routes by name", shown, lambda _c, _k, to: to.routes or None)
+        backends = Backends(engine, given, tables.routing, shown, self._serve_subsets(given, subsets))
         status = NameStatus(engine, given, tables, obstacles, routes, backends=backends.table)
         self._commit_objects(given, generation, status)
         self._commit_as("hop_routes", IstiodHopRoutes(engine, given, tables, assignments).table)
@@ -344,7 +348,7 @@ class World:
         self._report(BackendSteering(engine, given, tables.steering.table).diagnostics)
         self._report(RefusedRequests(engine, self.global_services, tables.ingresses, assignments).diagnostics)
         routed = clusters_of_subsets(engine, given, assignments, subsets.table)
-        return ServedNames(given, tables, differences, routes, assignments.values, subsets=routed.values)
+        return ServedNames(given, tables, differences, routes, shown.values, subsets=routed.values)
 
     def _serve_subsets(
         self, given: GivenWorkloads, subsets: SubsetAssignments

@@ -172,6 +172,7 @@ class RouteStatus(Record, frozen=True):
     cut_off: str = ""  # a sentence about a backend that has no endpoint that works
     backends: tuple[BackendStatus, ...] = ()  # the other services that get requests; at most STATUS_NAMES
     is_skipped: bool = False  # our waypoint runs no route now, because it is down or the name is closed
+    other_shares: tuple[str, ...] = ()  # a sentence for each subset that Envoys divide otherwise
 
 
 class FederatedName(Record, frozen=True):

@@ -93,6 +93,7 @@ class Distribution(KubeRecord, frozen=True):
     """An entry of `localityLbSetting.distribute`. `to` has a weight for each locality, such as `eu/*`."""
 
     to: dict[str, int | str] = {}
+    source: str = msgspec.field(default="", name="from")
 
 
 class LocalityLbSetting(KubeRecord, frozen=True):
@@ -101,11 +102,6 @@ class LocalityLbSetting(KubeRecord, frozen=True):
     enabled: bool = True
     distribute: tuple[Distribution, ...] = ()
     failover_priority: tuple[str, ...] = ()
-
-    @property
-    def prefers_own_zone(self) -> bool:
-        """Whether Envoys with outlier detection take the nearest endpoints first."""
-        return self.enabled and not self.distribute
 
     @property
     def names_network(self) -> bool:
@@ -141,6 +137,7 @@ class MeshConfig(KubeRecord, frozen=True):
     )
     service_entry_visibility: ServiceEntryVisibility = ServiceEntryVisibility()
     default_service_export_to: tuple[str, ...] = ()
+    default_destination_rule_export_to: tuple[str, ...] = ()
     ca_certificates: tuple[CaCertificate, ...] = ()
     service_settings: tuple[ServiceSettings, ...] = ()
     locality_lb_setting: LocalityLbSetting = LocalityLbSetting()

@@ -13,6 +13,7 @@ from hashlib import sha256
 from peerd.limits import OUTLINE_RULES
 from peerd.model.record import Record
 
+NOTHING_APPLIED = 1
 ANY_SCOPE = 0x126306F4227B80CE
 """The `scope` of a rule that matches at most headers and query parameters."""
 
@@ -36,6 +37,9 @@ class RouteOutline(Record, frozen=True):
 
     rules: tuple[OutlineRule, ...] = ()  # in the order in which the waypoint tries them
     settings: int = 0  # a digest of the DestinationRules without subsets and pools; 0 if nothing else is set
+    # The same for what the waypoint really applies, or NOTHING_APPLIED. 0: not told, or there is no rule.
+    applied_settings: int = 0
+    applied_rules: int = 0  # like `applied_settings`, but with subsets and pools
 
     @property
     def is_too_large(self) -> bool:

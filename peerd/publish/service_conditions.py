@@ -268,7 +268,9 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
             *(f"{to} {UNREADY}" for to in name.unready),
         )
         return false(ROUTED, reason, _text(left_out) or "; ".join(texts))
-    return _with_backends(name, reason, [f"calls to {name.host} go to {called}", *causes])
+    return _with_backends(
+        name, reason, [f"calls to {name.host} go to {called}", *causes, *name.routes.other_shares]
+    )
 
 
 def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:

@@ -220,6 +220,25 @@ def without_weights(rule: Tree) -> Tree:
     return {**rule, field: [without(each, {"weight"}) for each in rule[field]]}
 
 
+def as_waypoints_read(specs: list[dict[str, Any]]) -> Iterator[Tree]:
+    """Join the merged DestinationRules of a host, and remove from *specs* what does nothing in a waypoint.
+
+    A waypoint ignores the TLS modes ISTIO_MUTUAL and DISABLE. They count only where they may lift another.
+    """
+    owners = [owner for spec in specs for owner in (spec, *spec.get("subsets", ()))]
+    policies = [owner.get("trafficPolicy", {}) for owner in owners]
+    policies += [port for policy in policies for port in policy.get("portLevelSettings", ())]
+    if all(to.get("tls", {}).get("mode", "DISABLE") in {"DISABLE", "ISTIO_MUTUAL"} for to in policies):
+        for policy in policies:
+            policy.pop("tls", None)
+    common = [spec for spec in specs if "workloadSelector" not in spec]
+    subsets = [_filled(**to) for spec in common for to in spec.get("subsets", ())]
+    joined = {field: value for spec in common for field, value in spec.items()}
+    joined["subsets"] = sorted(subsets, key=lambda to: to.get("name", ""))
+    for spec in (joined, *(spec for spec in specs if "workloadSelector" in spec)):
+        yield _filled(**without(spec, {"host", "exportTo"}))
+
+
 def destination_effect(spec: Tree) -> Tree:
     """Return a DestinationRule without its pools, its load balancing and the labels of its subsets."""
     policy = _policy_effect(spec.get("trafficPolicy", {}), inherits=False)

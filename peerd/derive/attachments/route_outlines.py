@@ -7,12 +7,15 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+import msgspec
+
 from peerd.derive.attachments.route_effects import (
     Action,
     Match,
     PathMatch,
     Tree,
     UnknownOrderError,
+    as_waypoints_read,
     destination_effect,
     gateway_rules,
     istio_rules,
@@ -27,7 +30,7 @@ from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.limits import OUTLINE_RULES, hit
-from peerd.model.route_outline import OutlineRule, RouteOutline, backend_digest
+from peerd.model.route_outline import NOTHING_APPLIED, OutlineRule, RouteOutline, backend_digest
 
 _HTTP_RULES = {"VirtualService": ("http",), "HTTPRoute": ("rules",), "GRPCRoute": ("rules",)}
 _TCP_RULES = {"VirtualService": ("tcp", "tls"), "TCPRoute": ("rules",), "TLSRoute": ("rules",)}
@@ -56,12 +59,28 @@ class OutlineBuilder:
         self._shared, self._info = shared, service.info
         self._objects = {host: list(self._read(host, found)) for host, found in objects.items()}
 
-    def build(self) -> RouteOutline:
-        outline = RouteOutline(tuple(self._tables(by_rule=True)), self._settings())
+    def build(self, applied: list[tuple[str, list[TrafficObject]]]) -> RouteOutline:
+        """Return the outline. *applied* has each host with the DestinationRules that are in effect."""
+        outline = RouteOutline(tuple(self._tables(by_rule=True)), self._settings(), *self._applied(applied))
         if outline.is_too_large:
             hit(OUTLINE_RULES)
-            return RouteOutline(tuple(self._tables(by_rule=False)), outline.settings)
+            return msgspec.structs.replace(outline, rules=tuple(self._tables(by_rule=False)))
         return outline
+
+    def _applied(self, applied: list[tuple[str, list[TrafficObject]]]) -> tuple[int, int]:
+        """Return the outline's `applied_settings` and `applied_rules`."""
+        if not any(to.kind == "DestinationRule" for objects in self._objects.values() for to in objects):
+            return 0, 0
+        specs = [
+            (host, spec)
+            for host, rules in applied
+            for spec in as_waypoints_read([msgspec.json.decode(rule.spec) for rule in rules])
+        ]
+        effects = [(host, to.get("workloadSelector"), destination_effect(to)) for host, to in specs]
+        return (
+            self._digest(effects) if any(effect for _, _, effect in effects) else NOTHING_APPLIED,
+            self._digest(specs) if any(spec for _, spec in specs) else NOTHING_APPLIED,
+        )
 
     def _read(self, host: str, objects: list[TrafficObject]) -> Iterator[_Object]:
         """Yield the full text of *objects*, the oldest first."""
@@ -79,7 +98,7 @@ class OutlineBuilder:
                 yield _Object(each.kind, found.metadata.namespace, found.spec, sorted(parents))
 
     def _settings(self) -> int:
-        """Digest the DestinationRules. If one has an effect, all count, because another may override it."""
+        """Digest the DestinationRules as they are written, which is how peerd 0.9 compares them."""
         rules = [
             (host, each, destination_effect(each.spec))
             for host, objects in self._objects.items()

@@ -5,6 +5,12 @@ from typing import Any
 
 import msgspec
 
+from peerd.derive.attachments.traffic_policies import (
+    TrafficPolicy,
+    effective_policies,
+    locality_setting,
+    read_policy,
+)
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, hostname
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.derive.policy.targets import HOSTNAME, Place, targets_of
@@ -16,6 +22,7 @@ from peerd.model.mesh import LocalityLbSetting
 from peerd.model.protection import RequestPart, union_of
 from peerd.model.record import Record
 
+DESTINATION_RULE = "DestinationRule"
 _Tree = Mapping[str, Any]
 _PLACES = keys.REGION, keys.ZONE, keys.CLUSTER, keys.NETWORK
 _KNOWN_FILTERS = {
@@ -98,7 +105,10 @@ class TrafficObject(Record, frozen=True):
     has_ingress: bool = False  # a gateway runs it
     gateways: tuple[str, ...] = ()  # as `named_gateways` gives them
     detects_outliers: bool = False
-    prefers_own_zone: bool | None = None  # with outlier detection. None: the mesh's setting decides
+    policies: tuple[TrafficPolicy, ...] = ()  # of a DestinationRule, like the next three
+    export_to: tuple[str, ...] = ()
+    selects_callers: bool = False  # it has a `workloadSelector`
+    spec: bytes = b""  # as JSON
     distributes: bool = False  # it gives localities fixed shares
     names_network: bool = False  # it selects or prefers a network by its name
     renews_connections: bool = False  # it limits the requests on one connection
@@ -147,42 +157,11 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
     def digest(*parts: object) -> int:
         return hash_of(kind, spelt(parts, namespace, domain))
 
-    if kind == "DestinationRule":
-        policy = spec.get("trafficPolicy", {})
-        policies = (policy, *policy.get("portLevelSettings", ()))
-        leaves = any(
-            "outlierDetection" in each or "localityLbSetting" in each.get("loadBalancer", ())
-            for each in policies
-        )
+    if kind == DESTINATION_RULE:
         target = Place(HOSTNAME, namespace, full_host(spec.get("host", ""), namespace, domain))
-        subsets = spec.get("subsets", ())
-        by_place = {
-            subset.get("name", ""): Area(*(labels.get(label, "") for label in _PLACES))
-            for subset in subsets
-            if (labels := subset.get("labels", {})).keys() <= set(_PLACES)
-        }
-        written = [each.get("loadBalancer", {}).get("localityLbSetting", {}) for each in policies]
-        settings = msgspec.convert([each for each in written if each], list[LocalityLbSetting])
-        by_zone = any("zoneAwareLbSetting" in each.get("loadBalancer", ()) for each in policies)
-        is_sticky = _hashes(spec) or any(_hashes(s) for s in subsets if s.get("name", "") in by_place)
-        return TrafficObject(
-            *head,
-            "spec.host",
-            (target,),
-            leaves_ready_pods=leaves,
-            subsets=tuple((name, by_place.get(name)) for name in (s.get("name", "") for s in subsets)),
-            areas=(*by_place.values(), *(to for each in settings for to in distributed_to(each))),
-            chooses_cluster=leaves or by_zone or is_sticky or bool(by_place),
-            is_sticky=is_sticky,
-            detects_outliers=any("outlierDetection" in each for each in policies),
-            prefers_own_zone=any(each.prefers_own_zone for each in settings) if settings else None,
-            distributes=any(map(distributed_to, settings)),
-            names_network=any(to.network for to in by_place.values())
-            or any(s.names_network for s in settings),
-            renews_connections=any(map(_limits_requests, policies)),
-            passes_through=any(map(_passes_through, (spec, *subsets))),
-            digest=digest(policy, sorted(subsets, key=lambda subset: subset.get("name", ""))),
-        )
+        subsets = sorted(spec.get("subsets", ()), key=lambda subset: subset.get("name", ""))
+        written = digest(spec.get("trafficPolicy", {}), subsets)
+        return with_settings(TrafficObject(*head, "spec.host", (target,), digest=written), spec)
     if kind == "VirtualService":
         gateways = set(spec.get("gateways") or ["mesh"])
         hosts = spec.get("hosts", ()) if "mesh" in gateways else ()
@@ -236,6 +215,39 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
     )
 
 
+def with_settings(rule: TrafficObject, spec: _Tree) -> TrafficObject:
+    """Return a DestinationRule with the subsets and policies in *spec*."""
+    subsets, effective = spec.get("subsets", ()), list(effective_policies(spec))
+    by_place = {
+        subset.get("name", ""): Area(*(labels.get(label, "") for label in _PLACES))
+        for subset in subsets
+        if (labels := subset.get("labels", {})).keys() <= set(_PLACES)
+    }
+    policies = tuple(read_policy(str(rule), *each) for each in effective)
+    of_service = [policy for subset, _, policy in effective if not subset]
+    settings = [setting for _, _, policy in effective if (setting := locality_setting(policy))]
+    leaves = any(to.detects_outliers or to.locality for to in policies if not to.subset)
+    by_zone = any("zoneAwareLbSetting" in each.get("loadBalancer", ()) for each in of_service)
+    is_sticky = any(to.is_sticky for to in policies if not to.subset or to.subset in by_place)
+    return msgspec.structs.replace(
+        rule,
+        leaves_ready_pods=leaves,
+        subsets=tuple((name, by_place.get(name)) for name in (s.get("name", "") for s in subsets)),
+        areas=(*by_place.values(), *dict.fromkeys(to for each in settings for to in distributed_to(each))),
+        chooses_cluster=leaves or by_zone or is_sticky or bool(by_place),
+        is_sticky=is_sticky,
+        detects_outliers=any(to.detects_outliers for to in policies),
+        distributes=any(map(distributed_to, settings)),
+        names_network=any(to.network for to in by_place.values()) or any(s.names_network for s in settings),
+        renews_connections=any(map(_limits_requests, of_service)),
+        passes_through=any(map(_passes_through, (spec, *subsets))),
+        policies=policies,
+        export_to=(".",) if "workloadSelector" in spec else tuple(sorted({*(spec.get("exportTo") or ())})),
+        selects_callers="workloadSelector" in spec,
+        spec=msgspec.json.encode(spec),
+    )
+
+
 def _istio_mirrors(spec: _Tree) -> Iterator[_Tree]:
     for rule in spec.get("http", ()):
         copies = rule.get("mirror"), *(each.get("destination") for each in rule.get("mirrors", ()))
@@ -274,13 +286,6 @@ def _gateway_changes(spec: _Tree) -> Iterator[int]:
 
 def _part_of_header(name: str) -> int:
     return RequestPart.HEADERS | _SPECIAL_HEADERS.get(name.lower(), 0)
-
-
-def _hashes(owner: _Tree) -> bool:
-    """*owner* is the spec of a DestinationRule, or one of its subsets."""
-    policy = owner.get("trafficPolicy", {})
-    policies = (policy, *policy.get("portLevelSettings", ()))
-    return any("consistentHash" in each.get("loadBalancer", ()) for each in policies)
 
 
 def _limits_requests(policy: _Tree) -> bool:

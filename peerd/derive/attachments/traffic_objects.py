@@ -4,13 +4,15 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from peerd.derive.attachments.delegates import with_roots
+from peerd.derive.attachments.destination_rules import DestinationRules
+from peerd.derive.attachments.envoy_requests import EnvoyRequests, envoy_requests
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.route_outlines import OutlineBuilder
-from peerd.derive.attachments.routes import TrafficObject, read_traffic_object
+from peerd.derive.attachments.routes import DESTINATION_RULE, TrafficObject, read_traffic_object
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo
+from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, service_of_host
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -32,6 +34,10 @@ class TrafficObjects:
         written = engine.derive("traffic objects", given.inputs.attached, self._read)
         self.objects = objects = with_roots(engine, given.mesh, written)
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
+        self.rules = DestinationRules(given.mesh, self._by_target)
+        self._by_backend = engine.index(
+            "routes by backend", objects, lambda _key, route: sorted({to.host for to in route.backends})
+        )
         self._to_subsets = engine.index("routes by host of their subsets", objects, _hosts_of_subsets)
         self.ingress_routes = engine.index(
             "routes of ingresses by backend",
@@ -52,7 +58,33 @@ class TrafficObjects:
         self.diagnostics = engine.derive_many("routes that global names lack", scoped, self._check)
 
     def of(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
-        """Return the objects for *host*, which is any name of the service *info*."""
+        """Return the objects that apply to *host*, which is any name of the service *info*."""
+        written = self._written(ctx, info, host)
+        rules = (each for each in written if each.kind == DESTINATION_RULE)
+        others = [each for each in written if each.kind != DESTINATION_RULE]
+        return others + self.rules.in_effect(ctx, info.object.namespace, host, rules)
+
+    def requests(self, ctx: Context, info: ServiceInfo, host: str, *, only_owners: bool) -> EnvoyRequests:
+        """Return which subsets and policies of *host* are in use, by all routes or by those of its owner."""
+        own = [each for each in self.with_delegates(ctx, info, host) if each.rules]
+        leading: Sequence[TrafficObject] = ctx.find(self._by_backend, host)
+        return envoy_requests(
+            info,
+            host,
+            self._mesh.of(ctx).config,
+            own=own,
+            leading=[*own, *self.from_owner(ctx, info, leading)] if only_owners else leading,
+            rules_of=lambda caller: self.rules.for_caller(ctx, info.object.namespace, host, caller),
+        )
+
+    def at_waypoint(self, ctx: Context, scoped: ScopedService) -> list[tuple[str, list[TrafficObject]]]:
+        """Return each name of a shared service with the DestinationRules that a waypoint of it applies."""
+        namespace = scoped.info.object.namespace
+        callers = sorted({each.namespace for each in scoped.info.waypoints}) or [namespace]
+        return [(to, self.rules.for_caller(ctx, namespace, to, by)) for to in scoped.hosts for by in callers]
+
+    def _written(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
+        """Return the objects that name *host*, also the DestinationRules that others replace."""
         namespace, name = info.object.namespace, info.object.name
         own = Place(info.source, namespace, name)
         if host != info.service.hostname:
@@ -62,14 +94,15 @@ class TrafficObjects:
         return list(dict.fromkeys(each for target in targets for each in ctx.find(self._by_target, target)))
 
     def by_host(self, ctx: Context, scoped: ScopedService) -> dict[str, list[TrafficObject]]:
-        """Return the routes and DestinationRules for each name of a shared service."""
+        """Return the routes and DestinationRules that are written for each name of a shared service."""
         info, hosts = scoped.info, scoped.hosts
-        return {host: [each for each in self.of(ctx, info, host) if each.digest] for host in hosts}
+        return {host: [each for each in self._written(ctx, info, host) if each.digest] for host in hosts}
 
     def _outline(self, ctx: Context, service: str) -> RouteOutline:
         if (scoped := ctx.get(self._scoped, service)) is None:
             return RouteOutline()
-        return OutlineBuilder(ctx, self._given, self._scoped, scoped, self.by_host(ctx, scoped)).build()
+        builder = OutlineBuilder(ctx, self._given, self._scoped, scoped, self.by_host(ctx, scoped))
+        return builder.build(self.at_waypoint(ctx, scoped))
 
     def from_owner(
         self, ctx: Context, info: ServiceInfo, objects: Sequence[TrafficObject]
@@ -101,24 +134,31 @@ class TrafficObjects:
 
     def of_ingresses(self, ctx: Context, host: str) -> tuple[TrafficObject, ...]:
         """Return the objects of any namespace that lead to a subset of *host*, or choose its cluster."""
-        return ctx.find(self._to_subsets, host) + ctx.find(self._choosing, host)
+        namespace = service_of_host(host).partition("/")[0]
+        rules = self.rules.in_effect(ctx, namespace, host, ctx.find(self._choosing, host))
+        return *ctx.find(self._to_subsets, host), *rules
 
     def that_chooses_cluster(self, ctx: Context, namespace: str, host: str) -> TrafficObject | None:
         """Return such a DestinationRule."""
         return next(self._choosing_rules(ctx, namespace, host), None)
 
-    def sticky_rules(self, ctx: Context, namespace: str, host: str) -> list[TrafficObject]:
-        """Return the DestinationRules of any namespace that ask for sticky sessions with *host*."""
-        rules = self._choosing_rules(ctx, namespace, host) if ctx.get(self._has_sticky, ONLY) else ()
-        return [rule for rule in rules if rule.is_sticky]
+    def sticky_rules(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
+        """Return the DestinationRules of any namespace that ask for sticky sessions with *host*.
+
+        The owner's do not count if each subset and port that gets requests has another load balancer.
+        """
+        if not ctx.get(self._has_sticky, ONLY):
+            return []
+        rules = [rule for rule in self._choosing_rules(ctx, info.object.namespace, host) if rule.is_sticky]
+        if not rules or any(
+            to.is_sticky for to in self.requests(ctx, info, host, only_owners=False).policies
+        ):
+            return rules
+        return [rule for rule in rules if rule.namespace not in self._owners(ctx, info) or rule.export_to]
 
     def renews_connections(self, ctx: Context, namespace: str, host: str) -> bool:
         """Return whether a DestinationRule limits the requests on each connection to *host*."""
-        namespaces = namespace, self._mesh.of(ctx).config.root_namespace
-        targets = (target for each in namespaces for target in host_targets(host, each))
-        return any(
-            rule.renews_connections for target in targets for rule in ctx.find(self._by_target, target)
-        )
+        return any(rule.renews_connections for rule in self.rules.for_caller(ctx, namespace, host, namespace))
 
     def _choosing_rules(self, ctx: Context, namespace: str, host: str) -> Iterator[TrafficObject]:
         """Return the DestinationRules that choose among the clusters of *host*.
@@ -126,12 +166,13 @@ class TrafficObjects:
         A rule for exactly this *host* may be beside any ingress gateway.
         """
         namespaces = namespace, self._mesh.of(ctx).config.root_namespace
-        return (
+        written = (
             rule
             for target in host_targets(host, namespace)
             for rule in ctx.find(self._choosing, target.name)
             if target.name == host or rule.targets[0].namespace in namespaces
         )
+        return (rule for rule in self.rules.in_effect(ctx, namespace, host, written) if rule.chooses_cluster)
 
     def _read(self, _ctx: Context, name: str, obj: Attached) -> TrafficObject | None:
         kind = name.partition("/")[0]
@@ -149,7 +190,8 @@ class TrafficObjects:
         local = self.of(ctx, info, info.service.hostname)
         for host in (scoped.definition.host, *scoped.aliases) if local else ():
             present = self.of(ctx, info, host)
-            replaced = {each.kind for each in present if each not in local}
+            common = {str(each) for each in self._written(ctx, info, info.service.hostname)}
+            replaced = {each.kind for each in present if str(each) not in common}
             missing: dict[str, list[str]] = defaultdict(list)
             for each in local:
                 if each not in present and each.kind not in replaced:

@@ -4,6 +4,10 @@ A caller's waypoint can apply its own in place of the owner's (past_waypoints.py
 they differ only in how they share out or deliver requests (peerd/model/route_outline.py).
 """
 
+from collections.abc import Callable, Iterable
+
+from msgspec.structs import replace
+
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.incremental.engine import Context
@@ -11,7 +15,7 @@ from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.model.federation import FederatedPort, FederatedService
 from peerd.model.protection import Protection
-from peerd.model.route_outline import RouteOutline, routes_replace
+from peerd.model.route_outline import NOTHING_APPLIED, RouteOutline, routes_replace
 
 
 class WaypointRules:
@@ -23,15 +27,36 @@ class WaypointRules:
     def __init__(self, ctx: Context, traffic: TrafficObjects, scoped: ScopedService) -> None:
         applied = [(host, each) for host, found in traffic.by_host(ctx, scoped).items() for each in found]
         self._ports = () if scoped.definition is None else scoped.definition.ports
-        self._groups = (
+        routes, written = (
             [(host, each) for host, each in applied if each.kind != "DestinationRule"],
             [(host, each) for host, each in applied if each.kind == "DestinationRule"],
         )
         self.digests = tuple(
             hash_of(sorted({(host, each.digest) for host, each in group})) if group else 0
-            for group in self._groups
+            for group in (routes, written)
         )
         self.outline = ctx.ask(traffic.outlines, str(scoped.info.object)) if applied else RouteOutline()
+        in_effect = traffic.at_waypoint(ctx, scoped) if written else []
+        self._groups = routes, [(host, rule) for host, rules in in_effect for rule in rules]
+        self._sticky_hosts = {
+            host
+            for host, rule in self._groups[1]
+            if rule.is_sticky
+            and any(
+                to.is_sticky for to in traffic.requests(ctx, scoped.info, host, only_owners=False).policies
+            )
+        }
+
+    def outline_for(self, peers: Callable[[], Iterable[Protection]]) -> RouteOutline:
+        """Return the outline to announce. It hides settings without effect from *peers* that run peerd 0.9.
+
+        Such a peer would count them as a difference. But one that has them too needs to see them.
+        """
+        own = self.outline
+        if not own.settings or own.applied_settings != NOTHING_APPLIED:
+            return own
+        older = {to.outline.settings for to in peers() if to.outline and not to.outline.applied_settings}
+        return replace(own, settings=0) if older and own.settings not in older else own
 
     def missed_by(self, caller: Protection) -> list[TrafficObject]:
         """Return the objects that a peer's waypoint cannot replace with its own.
@@ -42,13 +67,16 @@ class WaypointRules:
         return [
             each
             for group, digest, is_replaced in zip(self._groups, self.digests, replaced, strict=True)
-            for _, each in group
-            if not (is_replaced or digest in caller.traffic_digests) or each.is_sticky or each.delegates
+            for host, each in group
+            if not (is_replaced or digest in caller.traffic_digests)
+            or (each.is_sticky and host in self._sticky_hosts)
+            or each.delegates
         ]
 
     def are_all_in(self, caller: Protection) -> bool:
         """Return whether a peer's waypoint has all our routes and DestinationRules, with the same weights."""
-        return {0, *caller.traffic_digests}.issuperset(self.digests)
+        has_rules = caller.outline and _covers(caller.outline.applied_rules, self.outline.applied_rules)
+        return {0, *caller.traffic_digests}.issuperset(self.digests[:1] if has_rules else self.digests)
 
     def replace_those_of(self, owner: FederatedService) -> bool:
         """Return whether our routes and DestinationRules can apply in place of a peer's."""
@@ -61,6 +89,8 @@ class WaypointRules:
         """Return whether a peer's waypoint has our DestinationRules, apart from subsets and pools."""
         if peer.outline is not None and self.outline.settings == peer.outline.settings != 0:
             return True
+        if peer.outline and self.outline.applied_settings == peer.outline.applied_settings > NOTHING_APPLIED:
+            return True
         return bool(self.digests[1]) and self.digests[1] in peer.traffic_digests
 
 
@@ -71,4 +101,10 @@ def _replaced(
     if caller is None or owner is None:
         return False, False
     numbers = tuple(port.number for port in ports)
-    return routes_replace(caller, owner, numbers), owner.settings in {0, caller.settings}
+    has_settings = _covers(caller.applied_settings, owner.applied_settings)
+    return routes_replace(caller, owner, numbers), has_settings or owner.settings in {0, caller.settings}
+
+
+def _covers(caller: int, owner: int) -> bool:
+    """Return whether the owner has told what its waypoint applies, and the caller's lacks none of that."""
+    return owner == NOTHING_APPLIED or owner == caller != 0

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from msgspec.structs import replace
 
 from peerd.derive import labels
-from peerd.derive.attachments.routes import Area, TrafficObject, read_traffic_object
+from peerd.derive.attachments.routes import DESTINATION_RULE, Area, TrafficObject, read_traffic_object
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.named_subsets import NamedSubsets
 from peerd.derive.incremental.engine import Context, Engine
@@ -18,8 +18,6 @@ from peerd.model import keys
 from peerd.model.kube.attached import Attached
 from peerd.model.pod_groups import may_share
 from peerd.model.record import Record
-
-_KIND = "DestinationRule"
 
 
 class LabelSubset(Record, frozen=True):
@@ -70,7 +68,9 @@ class LabelSubsets:
             rules = [to for to in found if to.targets[0].name == host or to.targets[0].namespace in trusted]
         else:
             rules = self._given.global_services.traffic.from_owner(ctx, own, list(found))
-        subsets = (subset for rule in rules for subset in found[rule])
+        applied = self._given.global_services.traffic.rules.in_effect(ctx, namespace, host, rules)
+        kept = {(str(rule), name) for rule in applied for name, _ in rule.subsets}
+        subsets = (to for rule in rules for to in found[rule] if (to.rule, to.name) in kept)
         return tuple(
             replace(to, is_named=True) if self._named.has(ctx, host, to.name) else to for to in subsets
         )
@@ -85,9 +85,9 @@ class LabelSubsets:
 
     def _read(self, _ctx: Context, name: str, obj: Attached) -> _Rule | None:
         """Return a DestinationRule with its subsets by Pod labels, or None if it has none."""
-        if not name.startswith(f"{_KIND}/"):
+        if not name.startswith(f"{DESTINATION_RULE}/"):
             return None
-        rule, subsets = read_traffic_object(_KIND, obj, self._given.settings.domain), []
+        rule, subsets = read_traffic_object(DESTINATION_RULE, obj, self._given.settings.domain), []
         for subset in obj.spec.get("subsets", ()):
             wanted, policy = dict(subset.get("labels", {})), subset.get("trafficPolicy", {})
             area = Area(

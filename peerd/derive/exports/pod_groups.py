@@ -4,7 +4,7 @@ Peers get the groups with the Service's summary. Our gateways get each Pod's gro
 for one. A Service costs nothing here unless it has such subsets, or a Pod with the label `version`.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
@@ -76,14 +76,14 @@ class _Grouped(Record, frozen=True):
     announced: PodGroups
     selectors: dict[bytes, str]  # of the announced Pods, by address
     by_uid: dict[str, str]  # the selectors of all ready Pods
-    kinds: frozenset[tuple[Labels, Locality]]
+    kinds: dict[tuple[Labels, Locality], int]
     problems: dict[str, Diagnostic]
 
 
 class LocalPodGroups:
     """Keeps, by a Service's `<namespace>/<name>`, the label `keys` and the groups that are `announced`.
 
-    `kinds` has the labels and localities of all its ready endpoints, also of those that peers cannot reach.
+    `kinds` counts all its ready endpoints by labels and locality, also those that peers cannot reach.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
@@ -199,11 +199,9 @@ class LocalPodGroups:
             selectors |= dict.fromkeys(addresses, selector_of(dict(labels), keys))
         if not wanted.subsets:
             return _Grouped(
-                PodGroups(keys, tuple(groups)) if groups else NO_GROUPS, selectors, by_uid, frozenset(), {}
+                PodGroups(keys, tuple(groups)) if groups else NO_GROUPS, selectors, by_uid, {}, {}
             )
-        kinds = frozenset(
-            (to, pod.locality or Locality()) for to, equal in ready.pods.items() for pod in equal
-        )
+        kinds = Counter((to, pod.locality or Locality()) for to, equal in ready.pods.items() for pod in equal)
         problems = []
         if len(groups) < len(pods) or len(wanted.keys) < len(wanted.all_keys):
             limits = SUBSET_LABELS.value, SUBSET_GROUPS.value

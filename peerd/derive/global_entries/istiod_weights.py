@@ -11,7 +11,6 @@ import msgspec
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import ONLY
 from peerd.derive.problems import keyed
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.steering_plan import SteeringPlan
@@ -20,16 +19,15 @@ from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import ALL_PEERS, Weights, split_weight
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.mirror import weight_divisor
 from peerd.model.problems.routing import SteeringProblem
 
 _TOLERANCE = 0.03
 
 
-def pods_of_mixed_names(
+def pods_of_global_names(
     engine: Engine, assignments: Collection[str, LoadAssignment], flat: Collection[str, Workload]
 ) -> Collection[str, Workload]:
-    """Return, by uid, the Pods of peers on our network to which a mixed name gives another weight."""
+    """Return, by uid, the Pods of peers on our network to which `assign_load` gives another weight."""
 
     def reweighted(ctx: Context, uid: str, weights: Sequence[tuple[str, int]]) -> Workload | None:
         """Return a Pod without the hostnames that give it the weight 0. The others share one entry."""
@@ -40,10 +38,15 @@ def pods_of_mixed_names(
         capacity = max(weight for _, weight in weights) or pod.capacity
         return msgspec.structs.replace(pod, capacity=capacity, services=services)
 
-    mixed = engine.filter("mixed names that weigh Pods", (assignments,), lambda to: to.name.is_mixed)
-    changed = engine.derive_many("weights of Pods in mixed names", mixed, _changed_weights)
+    names = engine.filter("global names that weigh Pods", (assignments,), _weighs_pods)
+    changed = engine.derive_many("weights of Pods in global names", names, _changed_weights)
     by_pod = engine.index("such weights by Pod", changed, lambda key, _weight: key[:1])
-    return engine.derive("weighted Pods of mixed names", by_pod, reweighted)
+    return engine.derive("weighted Pods of global names", by_pod, reweighted)
+
+
+def _weighs_pods(assignment: LoadAssignment) -> bool:
+    name = assignment.name
+    return name.is_mixed or (not name.is_ordinary and name.plan is not None and name.plan.weighted)
 
 
 def _changed_weights(
@@ -54,17 +57,13 @@ def _changed_weights(
         (pod.uid, key): (key, weight)
         for peer in assignment.peers
         if peer.is_direct and not peer.has_lower_priority
-        for pod, weight in split_weight(peer.weight, peer.pods, exact=True)
+        for pod, weight in split_weight(peer.weight, peer.pods, exact=assignment.name.is_mixed)
         if weight != pod.weight
     }
 
 
 class IstiodWeights:
-    """Weights remote endpoints so that istiod's proxies follow the annotations for weights and fail-over.
-
-    `workloads` has, by uid, replacements for the remote Workloads of hostnames that have weights or standby
-    clusters.
-    """
+    """Weights remote endpoints so that istiod's proxies follow the annotations for weights and fail-over."""
 
     def __init__(
         self,
@@ -78,26 +77,25 @@ class IstiodWeights:
         self._mode = given.settings.mode
         self._global_services = given.global_services
         self._placement = placement
-        steering, plans = tables.steering.table, tables.routing.plans
-        self._weights, self._port_override = weights, given.inputs.port_override
-        self.workloads = engine.derive_many(
-            "workloads with istiod's weights", plans, self._weighted_workloads
-        )
+        self._weights, self._plans = weights, tables.routing.plans
         self.diagnostics = engine.derive_many(
-            "steering that istiod cannot do", steering, self._check_steering, joined=(weights.plans,)
+            "steering that istiod cannot do",
+            tables.steering.table,
+            self._check_steering,
+            joined=(weights.plans,),
         )
 
-    def _cluster_weights(
-        self, ctx: Context, plan: SteeringPlan, endpoints: dict[str, list[Workload]]
-    ) -> dict[str, int]:
+    def workloads(self, engine: Engine) -> Collection[str, Workload]:
+        """Derive, by uid, the remote Workloads that steering changes, in the modes without mirrors."""
+        return engine.derive_many("workloads with istiod's weights", self._plans, self._weighted_workloads)
+
+    def _cluster_weights(self, plan: SteeringPlan, endpoints: dict[str, list[Workload]]) -> dict[str, int]:
         """Return each cluster's total endpoint weight, so that it gets its fraction of the calls in *plan*.
 
         The local cluster keeps the weight of its Pods. A small fraction may be rounded to 0.
         """
         local_weight = sum(each.weight for each in endpoints.get(self._cluster, ()))
         total_weight = min(ALL_PEERS, plan.whole_weight(local_weight) or ALL_PEERS)
-        if (override := ctx.get(self._port_override, ONLY)) and not override.obstacle:
-            total_weight //= weight_divisor(ALL_PEERS)  # as for the entries of gateways
         cluster_weights = {
             cluster: round(total_weight * fraction) for cluster, fraction in plan.parts.items()
         }
@@ -114,16 +112,12 @@ class IstiodWeights:
         """
         if not plan.weighted and not (plan.standbys and self._mode.istiod_is_multi_network):
             return {}
-        if self._mode.has_mirrors and (
-            "" in plan.routes or ctx.get(self._global_services.local_ports, key) is not None
-        ):
-            return {}  # `assign_load` has these weights
         endpoints = self._weights.endpoints(ctx, key)
         return {
             workload.uid: self._with_weight(workload, weight)
             if weight
             else self._without_service(ctx, workload, plan.service)
-            for cluster, total in self._cluster_weights(ctx, plan, endpoints).items()
+            for cluster, total in self._cluster_weights(plan, endpoints).items()
             if cluster != self._cluster
             for workload, weight in split_weight(total, endpoints.get(cluster, ()))
         }
@@ -175,7 +169,7 @@ class IstiodWeights:
         if plan is None:
             return
         endpoints = self._weights.endpoints(ctx, policy.key)
-        cluster_weights = self._cluster_weights(ctx, plan, endpoints)
+        cluster_weights = self._cluster_weights(plan, endpoints)
         total_weight = sum(cluster_weights.values())
         errors = (
             abs(cluster_weights[cluster] / total_weight - fraction)

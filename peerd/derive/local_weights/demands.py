@@ -15,7 +15,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local_weights.entries import Demand, LocalPod, Selector, entry_key, entry_labels
-from peerd.derive.local_weights.pod_weight import WeightedPeer, pod_weight
+from peerd.derive.local_weights.pod_weight import WeightedPeer, may_need_weight, pod_weight
 from peerd.derive.routing.assignment import NameFacts
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.tables import RoutingTables
@@ -45,7 +45,7 @@ class Demands:
     ) -> None:
         self._given, self._facts, self._merged = given, facts, tables.mixed.merged
         self._called_by_envoys, self._service_entries = called_by_envoys, service_entries
-        self._subsets = tables.exports.groups.subsets
+        self._subsets, self._kinds = tables.exports.groups.subsets, tables.exports.groups.kinds
         weighted = engine.filter(
             "names with weights",
             (tables.steering.table,),
@@ -75,18 +75,20 @@ class Demands:
             return None
         weights, imports = dict(policy.steering.weights), self._given.global_services.imports_of(ctx, key)
         weighted = [to for to in imports if weights.get(to.origin.cluster)]
-        peers = (WeightedPeer(weights[to.origin.cluster], _least(name, to, imports)) for to in weighted)
+        peers = tuple(WeightedPeer(weights[to.origin.cluster], _least(name, to, imports)) for to in weighted)
+        # A global name can give ztunnels a peer on our network only if all its endpoints are entries.
+        has_direct = any(to.is_direct for to in weighted)
+        is_flat_name = name.is_mixed and not name.has_waypoint and has_direct
+        ready, own = count_healthy(name.local_endpoints), weights.get(name.cluster, 0)
+        if not is_flat_name and not may_need_weight(ready, own, peers):
+            return None
         host, endpoints = key.partition("/")[2], ctx.find(self._endpoints, info.key)
         pods = [LocalPod(pod, to) for to in endpoints if (pod := ctx.get(self._given.inputs.pods, to.uid))]
         # A peer's weight is divided among its versions.
         versions = min(len(name.subsets), _MOST_VERSIONS) if name.has_named_subsets else 1
         written = {weight // versions for weight in self._written(ctx, info, host, pods)} - {0, 1}
-        ready = count_healthy(name.local_endpoints)
-        if (weight := pod_weight(ready, weights.get(name.cluster, 0), tuple(peers), written)) > 1:
+        if (weight := pod_weight(ready, own, peers, written, self._pods_in_subsets(ctx, name))) > 1:
             weight *= versions
-        # A global name can give ztunnels a peer on our network only if all its endpoints are entries.
-        has_direct = any(to.is_direct for to in weighted)
-        is_flat_name = name.is_mixed and not name.has_waypoint and has_direct
         if weight == 1 and not is_flat_name:
             return None
         # Sidecars need no route to call a peer on our network, or one with a bridge.
@@ -107,10 +109,21 @@ class Demands:
         )
         if name.is_ordinary and not name.has_waypoint:
             demand = replace(demand, selectors=(self._selector_for_ztunnels(ctx, demand), *demand.selectors))
-        if any(self._obstacles(ctx, name, demand, Selector.SERVICE_ENTRY)):
+        of_named = _keys_of([to for to in subsets if to.is_named])
+        if of_named != demand.subset_keys and self._selecting(
+            ctx, demand, Selector.SERVICE_ENTRY
+        ) - self._harmless(ctx, name, demand):
             # The labels of a subset come before its first route only if they do no harm.
-            demand = replace(demand, subset_keys=_keys_of([to for to in subsets if to.is_named]))
+            demand = replace(demand, subset_keys=of_named)
+        demand = replace(demand, is_counted_twice=_can_count_twice(name, demand))
         return self._if_safe(ctx, name, demand, has_only_pods=len(pods) == len(endpoints))
+
+    def _pods_in_subsets(self, ctx: Context, name: NameFacts) -> list[int]:
+        """Return our number of ready Pods in each subset that the owner's routes name."""
+        named = {policy.subset for policy in name.requests.policies}
+        subsets = [subset for subset in name.subsets if subset.name in named]
+        kinds = (ctx.get(self._kinds, name.service) if subsets else None) or {}
+        return [sum(pods for (own, _), pods in kinds.items() if to.selects(dict(own))) for to in subsets]
 
     def _written(self, ctx: Context, info: ServiceInfo, host: str, pods: Sequence[LocalPod]) -> Iterator[int]:
         """Yield the weights that existing entries give to the oldest Pods, which have had time for one."""
@@ -140,12 +153,19 @@ class Demands:
             yield "its port has no name, which waypoints and gateways need for weights"
         elif not _can_share_ports(demand):
             yield "its Pods here do not all have the same ports"
-        # Behind a waypoint, our own Service gives the entry to no ztunnel, and Envoy drops it as a duplicate.
-        is_harmless = selector is Selector.SERVICE or (
-            name.has_waypoint and not self._has_global_names(ctx, demand)
+        harmless = (
+            {demand.service.where} if selector is Selector.SERVICE else self._harmless(ctx, name, demand)
         )
-        if others := self._selecting(ctx, demand, selector) - {demand.service.where if is_harmless else ""}:
+        if others := self._selecting(ctx, demand, selector) - harmless:
             yield f"{min(others)} selects the labels that its subsets or metrics need"
+
+    def _harmless(self, ctx: Context, name: NameFacts, demand: Demand) -> set[str]:
+        """Return our own Service if it may select the entries for Envoys, which drop that duplicate.
+
+        Behind a waypoint, it gives them to no ztunnel.
+        """
+        is_unseen = name.has_waypoint and not self._has_global_names(ctx, demand)
+        return {demand.service.where} if is_unseen or demand.is_counted_twice else set()
 
     def _selector_for_ztunnels(self, ctx: Context, demand: Demand) -> Selector:
         """Prefer our own Service, because ztunnels' metrics name the cluster of the selecting Service."""
@@ -188,6 +208,21 @@ class Demands:
 def _keys_of(subsets: Sequence[LabelSubset]) -> tuple[str, ...]:
     """Return the labels that *subsets* use, also those that peers may not set."""
     return tuple(sorted({key for subset in subsets for key, _ in subset.labels}))
+
+
+def _can_count_twice(name: NameFacts, demand: Demand) -> bool:
+    """Return whether subsets repeat the Service's selector, and ztunnels can use the entries for Envoys too.
+
+    These then need the names of both the Service's ports and its target ports, which must not clash.
+    """
+    info = demand.service
+    ports = {port for port, _ in info.port_names}
+    return (
+        name.selects_entries
+        and Selector.SERVICE in demand.selectors
+        and all(key in demand.subset_keys for key, _ in info.selector)
+        and all(target == port or target not in ports for port, target in info.port_names)
+    )
 
 
 def _can_be_weighted(name: NameFacts, info: ServiceInfo) -> bool:

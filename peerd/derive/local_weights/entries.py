@@ -67,6 +67,7 @@ class Demand(Record, frozen=True):
     by_detour: bool  # ztunnels call the Pods through our gateway, whose weight needs no entry
     obstacle: str = ""  # why some or all proxies cannot learn the weight
     only: tuple[LocalPod, ...] = ()  # if any, the other Pods get no entries yet
+    is_counted_twice: bool = False  # our Service gives ztunnels the entries for Envoys beside their own
 
     @property
     def is_ordinary(self) -> bool:
@@ -138,13 +139,14 @@ def spare_entry(key: str, pod: LocalPod, address: str) -> GeneratedWorkloadEntry
 
 def _entry(demand: Demand, pod: LocalPod, selector: Selector) -> GeneratedWorkloadEntry:
     """Return the WorkloadEntry that gives a Pod its weight, for one *selector*."""
-    info, targets, names = demand.service, pod.target_ports, _port_names(demand, selector)
+    info, targets, names = demand.service, pod.target_ports, [*_port_names(demand, selector).items()]
+    names += _port_names(demand, Selector.SERVICE).items() if demand.is_counted_twice else ()
     address = info.service.ip_families.choose(tuple(sorted(pod.workload.addresses, key=len)))
     return replace(
         spare_entry(entry_key(info, demand.host, pod, selector), pod, ip_text(address)),
         labels=labels.freeze(entry_labels(demand, pod, selector)),
         weight=demand.weight - selector.weight_of_pod,
-        ports=tuple(sorted({name: targets[n] for n, name in names.items() if name and n in targets}.items())),
+        ports=tuple(sorted({name: targets[n] for n, name in names if name and n in targets}.items())),
         pod=WeightedPod(pod.facts.name, pod.facts.uid, str(info.object)),
     )
 

@@ -20,22 +20,42 @@ class WeightedPeer(NamedTuple):
     least: int
 
 
-def pod_weight(pods: int, own: int, peers: tuple[WeightedPeer, ...], written: Collection[int] = ()) -> int:
+def may_need_weight(pods: int, own: int, peers: tuple[WeightedPeer, ...]) -> bool:
+    """Return False if `pod_weight` is 1, whatever entries and subsets exist."""
+    return bool(own and peers) and _usual_weights(pods, own, peers) != {1}
+
+
+def pod_weight(
+    pods: int,
+    own: int,
+    peers: tuple[WeightedPeer, ...],
+    written: Collection[int] = (),
+    subsets: Collection[int] = (),
+) -> int:
     """Return the weight for each of our *pods*, if the annotation gives this cluster the weight *own*.
 
     A *written* weight stays while it works, if half or twice as many Pods would get it. So no step of a
-    rollout changes the entries of the other Pods.
+    rollout changes the entries of the other Pods. *subsets* has our number of Pods in each routed one.
     """
     if not own or not peers:
         return 1
     size = 1 << (pods.bit_length() - 1)
+
+    def error(weight: int, negligible: float = 0) -> float:
+        return max(_error(count * weight, own, peers, negligible) for count in {pods, *subsets} - {0})
+
     for weight in sorted(written, reverse=True):
-        is_usual = any(weight == _for_size(to, own, peers) for to in (size, size // 2, 2 * size) if to)
-        if is_usual and _error(pods * weight, own, peers, _NEGLIGIBLE) <= 1:
+        if weight in _usual_weights(pods, own, peers) and _error(pods * weight, own, peers, _NEGLIGIBLE) <= 1:
             return weight
-    if _error(pods, own, peers, _NEGLIGIBLE) <= 1:
+    if error(1, _NEGLIGIBLE) <= 1:
         return 1
-    return min((1, _for_size(size, own, peers)), key=lambda weight: _error(pods * weight, own, peers))
+    return min((1, _for_size(size, own, peers)), key=error)
+
+
+def _usual_weights(pods: int, own: int, peers: tuple[WeightedPeer, ...]) -> set[int]:
+    """Return the weights for about so many *pods*, and for half and twice as many."""
+    size = 1 << (pods.bit_length() - 1)
+    return {_for_size(to, own, peers) for to in (size, size // 2, 2 * size) if to}
 
 
 @lru_cache(maxsize=1024)

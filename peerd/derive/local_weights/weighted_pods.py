@@ -124,8 +124,9 @@ class WeightedPods:
         if not demand.is_ordinary:
             in_envoys = sum(of_entry) - len(demand.pods) if replaces_pods else 0
             in_ztunnels = most if demand.by_detour else in_envoys
+        twice = min(most + len(demand.pods), sum(of_entry)) if demand.is_counted_twice else 0
         return LocalWeights(
-            in_ztunnels=min(most, in_ztunnels),
+            in_ztunnels=min(most, in_ztunnels) + twice,
             in_envoys=min(most, in_envoys),
             replaces_pods=replaces_pods,
             target_ports=tuple(demand.pods[0].target_ports.items()) if replaces_pods else (),

@@ -30,7 +30,7 @@ class _ServicePod(Record, frozen=True):
     workload: Workload
     weight: int
     for_envoys: bool
-    counts_once: bool  # Envoys give it the weight 1, whatever `weight` says
+    envoy_weight: int
     for_ztunnels: bool
 
 
@@ -86,7 +86,7 @@ class SameNetworkPods:
             if member.workload and member.weight:
                 pod = with_callable_addresses(replace(member.workload, labels=member.labels), *families)
                 pods[key[0], pod.uid] = _ServicePod(
-                    target, pod, 1, for_envoys=True, counts_once=True, for_ztunnels=False
+                    target, pod, 1, for_envoys=True, envoy_weight=1, for_ztunnels=False
                 )
         return pods
 
@@ -112,7 +112,7 @@ class SameNetworkPods:
         objects[cluster, "endpointslices", target.namespace, name] = MirrorSlice(
             target.name, shared(ports) if member.for_envoys else NO_PORT, endpoints, member.for_ztunnels
         )
-        if member.for_envoys and (shown := ctx.same(self._subset_labels)):
+        if shown := ctx.same(self._subset_labels):
             objects |= _for_subsets(target, (cluster, "pods", target.namespace, name), pod, shown, ports)
         named = ctx.get(self._named.table, key) if (key := _real_name_key(member)) else None
         if named is not None and named.uid == workload.uid:
@@ -200,13 +200,14 @@ def _service_pods(
     """Return the Pods of a peer on our network that get a Service's calls, each with its weight."""
     peer, pods = mirrored.peer, mirrored.peer.pods if mirrored.peer.is_direct else ()
     families = mirrored.target.service.ip_families, peer.facts.imported.ip_family
+    in_envoys = peer.pod_weights_in_envoys if pods else {}
     return {
         (key[0], pod.uid): _ServicePod(
             mirrored.target,
             with_callable_addresses(pod, *families),
             weight,
-            peer.envoy.is_eligible,
-            bool(peer.status.subset_rule),
+            peer.envoy.is_eligible and bool(in_envoys[pod.uid]),
+            1 if peer.status.subset_rule else in_envoys[pod.uid],
             peer.ztunnel.has_all_ports,
         )
         for pod, weight in split_weight(peer.weight, pods, exact=True)
@@ -219,7 +220,7 @@ def _unselected(_ctx: Context, _key: tuple[str, str], pod: AddressablePod) -> _S
 
     It has the same name as when it gets calls, so ztunnels never lose its address.
     """
-    return _ServicePod(pod.target, pod.workload, 1, for_envoys=False, counts_once=True, for_ztunnels=False)
+    return _ServicePod(pod.target, pod.workload, 1, for_envoys=False, envoy_weight=1, for_ztunnels=False)
 
 
 def _weighted_workload(_ctx: Context, _key: tuple[str, str], member: _ServicePod) -> dict[str, Workload]:
@@ -228,7 +229,7 @@ def _weighted_workload(_ctx: Context, _key: tuple[str, str], member: _ServicePod
     A Pod that Envoys may not call gets none: istiod counts an entry as local, so `clusterLocal` would not
     keep Envoys from it.
     """
-    if member.weight == 1 or member.counts_once or not member.for_envoys:
+    if member.envoy_weight == 1 or not member.for_envoys:
         return {}
     uid = f"{member.workload.uid}.{member.target.name}"
-    return {uid: replace(member.workload, uid=uid, capacity=member.weight)}
+    return {uid: replace(member.workload, uid=uid, capacity=member.envoy_weight)}

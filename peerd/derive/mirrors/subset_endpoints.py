@@ -39,6 +39,11 @@ class SubsetEndpoints:
     ) -> None:
         self._subsets, self._spreads = subsets, spreads
         self.mirrored = engine.derive_many("mirrored groups", subsets, self._mirrored)
+        self.heavy = engine.filter(
+            "ordinary names with heavy members",
+            (subsets,),
+            lambda to: to.whole.name.is_ordinary and any(_needs_weight(*each) for each in _called(to)),
+        )
 
     def entries(
         self, engine: Engine, *first_entries: Collection[str, GeneratedServiceEntry]

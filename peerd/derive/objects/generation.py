@@ -4,7 +4,7 @@ from typing import Any
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.detours import GlobalDetours, served_names
-from peerd.derive.global_entries.istiod_weights import IstiodWeights, pods_of_mixed_names
+from peerd.derive.global_entries.istiod_weights import IstiodWeights, pods_of_global_names
 from peerd.derive.global_entries.lost_fields import lost_ports
 from peerd.derive.global_entries.mixing_problems import MixingProblems
 from peerd.derive.global_entries.peer_entries import PeerGatewayEndpoints
@@ -121,7 +121,7 @@ class Generation:
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
-        with_weights: tuple[Collection[str, Any], ...] = heavy, weighted.hidden_entries
+        with_weights: tuple[Collection[str, Any], ...] = heavy, groups.heavy, weighted.hidden_entries
         needed = engine.union("ordinary names with weighted entries", *with_weights)
         local = OrdinaryNameEntries(engine, given, self._placement, needed)
         routed = RoutedEntries(engine, self._services.table, detours, assignments)
@@ -203,10 +203,12 @@ class Generation:
             self.diagnostics += IngressLimits(
                 engine, given, tables.ingresses, tables.routing.waypoints
             ).diagnostics
-        mixed = () if assignments is None else (pods_of_mixed_names(engine, assignments, self._flat),)
-        return engine.union(
-            "workloads that get calls", *mixed, weighted.workloads, tables.remote.wire, self._flat
+        changed = (
+            weighted.workloads(engine)
+            if assignments is None
+            else pods_of_global_names(engine, assignments, self._flat)
         )
+        return engine.union("workloads that get calls", changed, tables.remote.wire, self._flat)
 
     def _add_workload_entries(
         self,

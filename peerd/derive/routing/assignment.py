@@ -8,6 +8,7 @@ from collections import defaultdict
 
 from msgspec.structs import replace
 
+from peerd.derive.attachments.envoy_requests import NO_REQUESTS, EnvoyRequests
 from peerd.derive.attachments.routes import Area, TrafficObject
 from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.imports.imported_services import Import
@@ -97,6 +98,20 @@ class NameFacts(Record, frozen=True):
     subsets: tuple[LabelSubset, ...] = ()  # by Pod labels. They divide each peer's weight (derive/subsets)
     is_steered: bool = False  # also by a `min-ready` that is met, which has no `plan`
     local_weights: LocalWeights = LocalWeights()
+    requests: EnvoyRequests = NO_REQUESTS  # by the owner's routes; known only with rules or steering
+
+    @property
+    def detects_outliers(self) -> bool:
+        """Whether Envoys eject endpoints in a subset or port that is in use."""
+        return any(policy.detects_outliers for policy in self.requests.policies)
+
+    @property
+    def puts_gateways_last(self) -> bool:
+        """Whether Envoys call a gateway without a locality only after they have ejected the local Pods."""
+        regions = {pods.locality.region for pods in self.local_endpoints} - {""}
+        is_near = bool(regions) and regions.issuperset(to.region for to in self.preference.zones)
+        policies = self.requests.policies
+        return is_near and bool(policies) and all(policy.puts_gateways_last for policy in policies)
 
     @property
     def local_weight(self) -> int:
@@ -173,6 +188,7 @@ class EnvoyAssignment(Record, frozen=True):
     weight: int = 0
     sidecar_weight: int = 0
     entry: EntryAssignment | None = None
+    is_for_errors: bool = False  # it stands by, and has a weight only so that outlier detection finds it
     keeps_locality: bool = True  # false where locality load balancing would override the weights
     has_room_for_subsets: bool = True  # its mirror can hold the Pods with the labels of its versions
 
@@ -253,6 +269,14 @@ class PeerAssignment(Record, frozen=True):
         return self.weight if self.is_direct or not self.weight else max(self.weight, self.min_pods)
 
     @property
+    def pod_weights_in_envoys(self) -> dict[str, int]:
+        """The weight of each Pod on our network, by uid. Envoys may need less of it than ztunnels."""
+        weights = split_weight(self.weight, self.pods, exact=True)
+        if 0 < self.envoy.weight < self.weight:
+            weights = split_weight(self.envoy.weight, [pod for pod, n in weights if n], exact=True)
+        return {pod.uid: weight for pod, weight in weights}
+
+    @property
     def locality_weights(self) -> dict[Locality, int]:
         """The peer's weight in each of its localities, as istiod sees it."""
         weights: dict[Locality, int] = defaultdict(int)
@@ -284,12 +308,14 @@ class MirroredAssignment(Record, frozen=True):
 
 
 class LoadAssignment(Record, frozen=True):
-    """Where the calls of one hostname go. The last two fields are about the calls of ambient Pods."""
+    """Where the calls of one hostname go. `fractions` and `routes` are about the calls of ambient Pods."""
 
     name: NameFacts
     peers: tuple[PeerAssignment, ...]
     fractions: dict[str, float]  # from 0 to 1, by cluster; empty while the hostname has `override_routes`
     routes: tuple[ClusterRoute, ...]  # of the clusters that do not simply serve it
+    other_shares: tuple[str, ...] = ()  # this and the next as in RouteStatus (subsets/envoy_shares.py)
+    cut_off: str = ""
 
     @property
     def hop_bypass_reason(self) -> str:

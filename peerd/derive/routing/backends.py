@@ -57,7 +57,8 @@ class Backends:
 
     def _if_routed(self, ctx: Context, _key: str, assignment: LoadAssignment) -> LoadAssignment | None:
         name, routed = assignment.name, ctx.same(self._routed)
-        return assignment if name.traffic_rules or name.subsets or routed else None
+        has_news = assignment.other_shares or assignment.cut_off
+        return assignment if name.traffic_rules or name.subsets or routed or has_news else None
 
     def _status(self, ctx: Context, key: str, assignment: LoadAssignment) -> RouteStatus:
         """Return who answers for each backend of a hostname's routes, and which of them is unusable."""
@@ -75,7 +76,9 @@ class Backends:
                 return RouteStatus(diverted_by, is_idle, f"{route} leads to {to}, but {cause}")
         others = sorted({to.host for to in backends if not to.subset} - {host})[: STATUS_NAMES.value]
         answers = tuple(filter(None, (self._who_answers(ctx, other) for other in others)))
-        return RouteStatus(diverted_by, is_idle, backends=answers)
+        return RouteStatus(
+            diverted_by, is_idle, assignment.cut_off, answers, other_shares=assignment.other_shares
+        )
 
     def _why_failing(self, ctx: Context, name: NameFacts, backend: Backend, *, is_other: bool) -> str:
         """Return why requests to a backend fail, or "". The status already tells of the name's own Pods."""

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from peerd.derive.attachments.envoy_calls import EnvoyCalls
+from peerd.derive.attachments.envoy_requests import NO_REQUESTS
 from peerd.derive.attachments.routes import distributed_to
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.gateway_families import GatewayFamilies
@@ -158,6 +159,11 @@ class LoadAssignments:
         in_local_mirror = bool(
             request and request.moves_ztunnels and identities and not ctx.same(self._local_gateway.obstacles)
         )
+        subsets, requests = tables.exports.groups.subsets.of_name(ctx, name, info), NO_REQUESTS
+        # A global name without local Pods has no `attached` rules, but its Envoys follow them too.
+        may_matter = attached or traffic or subsets or plan or of_mesh or not (info or serves)
+        if may_matter and (owner := merged or info or names.own_service(ctx, name)):
+            requests = shared(names.traffic.requests(ctx, owner, name.host, only_owners=True))
         return NameFacts(
             cluster=given.settings.cluster_id,
             service=service,
@@ -188,7 +194,8 @@ class LoadAssignments:
             is_mixed=request is not None,
             local_identities=identities,
             in_local_mirror=in_local_mirror,
-            subsets=tables.exports.groups.subsets.of_name(ctx, name, info),
+            subsets=subsets,
+            requests=requests,
             istiod_has_local_mirror=in_local_mirror
             and self._mirror_sync.gap(ctx, LOCAL) is not Reason.NOT_TAKEN,
         )

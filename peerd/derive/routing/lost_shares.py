@@ -10,6 +10,7 @@ from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Locality
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import REGION
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.routing import Reason
 
@@ -34,7 +35,7 @@ class LostShares:
     def _check(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
         """Return the first reason why the real shares of a hostname differ from its annotations."""
         assignment = ctx.same(self._assignments)
-        if assignment is None or (plan := assignment.name.plan) is None or not plan.weighted:
+        if assignment is None or (plan := assignment.name.plan) is None:
             return {}
         problem = next(self._problems(ctx, key.partition("/")[2], policy, assignment, plan), None)
         return keyed([problem], problem.code) if problem else {}
@@ -45,7 +46,12 @@ class LostShares:
         """Yield the reasons, the strongest first. addon_limits.py reports a traffic distribution."""
         name, scoped = assignment.name, ctx.get(self._given.global_services.scoped, policy.service)
         place = scoped.info.where if scoped else f"Service/{policy.service}", policy.steering.field
-        if rule := self._prefers_zone(ctx, name):
+        if cause := _why_errors_move_nothing(assignment, plan):
+            rule = next(to.rule for to in name.requests.policies if to.detects_outliers)
+            yield SteeringProblem.NoFailoverOnErrors(*place, rule, *cause)
+        if not plan.weighted:
+            return
+        if rule := _prefers_zone(name):
             yield SteeringProblem.OutlierDetectionBeforeSteering(*place, rule)
         if left_out := _on_other_kind_of_network(assignment):
             yield SteeringProblem.SharesAcrossNetworks(*place, host, some_of(left_out))
@@ -55,15 +61,30 @@ class LostShares:
             text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
             yield SteeringProblem.WeightsTooCoarse(*place, "its proxies", text)
 
-    def _prefers_zone(self, ctx: Context, name: NameFacts) -> str:
-        """Return the DestinationRule whose outlier detection keeps Envoys with our Pods, or ""."""
-        if name.preference.levels or all(pods.locality == Locality() for pods in name.local_endpoints):
-            return ""
-        usual = self._given.mesh.of(ctx).config.locality_lb_setting.prefers_own_zone
-        for rule in name.attached_rules:
-            if rule.detects_outliers and (usual if rule.prefers_own_zone is None else rule.prefers_own_zone):
-                return str(rule)
+
+def _prefers_zone(name: NameFacts) -> str:
+    """Return the DestinationRule whose outlier detection keeps Envoys with our Pods, or ""."""
+    if name.preference.levels or all(pods.locality == Locality() for pods in name.local_endpoints):
         return ""
+    return next((policy.rule for policy in name.requests.policies if policy.prefers_own_zone), "")
+
+
+def _why_errors_move_nothing(assignment: LoadAssignment, plan: SteeringPlan) -> tuple[str, str] | None:
+    """Return why Envoys with outlier detection have no standby behind our Pods, and what would help."""
+    name = assignment.name
+    waiting = [to for to in assignment.peers if to.link in plan.after_local and to.envoy.is_eligible]
+    if not waiting or not name.detects_outliers or any(to.envoy.weight for to in assignment.peers):
+        return None
+    if all(plan.routes[to.link].route.reason is Reason.NO_WEIGHT for to in waiting):
+        return None  # the first step of a weighted rollout
+    if all(to.is_direct for to in waiting):
+        return "it is on our network", "use the traffic distribution PreferClose in place of the annotation"
+    if all(policy.puts_gateways_last for policy in name.requests.policies):
+        return "our nodes are not all in a region of our Pods", f"give the nodes the label {REGION}"
+    return (
+        "not all requests prefer our region",
+        "give each port and routed subset outlier detection, with the default localityLbSetting",
+    )
 
 
 def _on_other_kind_of_network(assignment: LoadAssignment) -> list[str]:

@@ -68,7 +68,7 @@ class PeerWaypoints:
                 "it restricts who may call it (export-to), and our waypoint would relay other clusters' calls"
             )
         traffic = self._names.traffic
-        sticky = traffic.from_owner(ctx, info, traffic.sticky_rules(ctx, info.object.namespace, host))
+        sticky = traffic.from_owner(ctx, info, traffic.sticky_rules(ctx, info, host))
         if sticky and self._loses_sessions(ctx, info, imported):
             return f"{sticky[0]} has sticky sessions"
         if not self._waits_for_grant(ctx, info, imported, host):
@@ -219,7 +219,7 @@ class PeerWaypoints:
     def _check_sessions(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Return a warning if a Service has sticky sessions that would break in some peers."""
         info = scoped.info
-        rules = self._names.traffic.sticky_rules(ctx, info.object.namespace, info.service.hostname)
+        rules = self._names.traffic.sticky_rules(ctx, info, info.service.hostname)
         imports = self._names.offers_of(ctx, info.key) if rules else ()
         serving = (to for to in imports if to.service.capacity or to.service.sidecars)
         clusters = [to.origin.cluster for to in serving if self._loses_sessions(ctx, info, to)]
@@ -262,7 +262,7 @@ class PeerWaypoints:
         objects = self._names.traffic.of(ctx, info, info.service.hostname)
         if policy is not None and policy.binds_us and (policy.steering.weights or policy.steering.min_ready):
             field = policy.steering.field
-        elif any(rule.leaves_ready_pods for rule in objects):
+        elif any(rule.leaves_ready_pods or rule.detects_outliers for rule in objects):
             field = ATTACHED_FIELD
         else:
             return {}

@@ -26,6 +26,32 @@ def with_real_shares(name: NameFacts, peers: list[PeerAssignment]) -> LoadAssign
     return LoadAssignment(name, tuple(peers), fractions, _mark_unsynced_mirrors(name, peers, routes))
 
 
+def with_fractions(
+    assignment: LoadAssignment, fractions: dict[str, float], known: set[str], *, has_numbers: bool
+) -> LoadAssignment:
+    """Return an *assignment* whose routes show these *fractions*, in place of those of its weights.
+
+    Proxies have endpoints of the *known* clusters, but may prefer nearer ones.
+    """
+    routes = []
+    for cluster, link in ((assignment.name.cluster, ""), *((to.cluster, to.link) for to in assignment.peers)):
+        route = assignment.route(link)
+        if cluster in fractions:
+            reason = Reason.SERVING if route.reason in {Reason.FARTHER, Reason.SMALL_SHARE} else route.reason
+            route = replace(
+                route,
+                reason=reason,
+                share=route.share or WHOLE,
+                part=fractions[cluster] if has_numbers else None,
+            )
+        elif cluster in assignment.fractions and cluster in known and route.reason is Reason.SERVING:
+            route = Route(Reason.FARTHER, route.share)
+        elif cluster in assignment.fractions:
+            route = replace(route, part=0) if link else Route(Reason.STANDBY, part=0)  # we have lost no Pods
+        routes += [ClusterRoute(cluster, link, route)] if route != USUAL else []
+    return replace(assignment, fractions=fractions, routes=tuple(routes))
+
+
 def _is_out_of_scope(name: NameFacts, peer: PeerAssignment) -> bool:
     """Return whether callers lack a peer because istiod has no `serviceScopeConfigs`.
 
@@ -43,7 +69,7 @@ def _effective_weight(name: NameFacts, peer: PeerAssignment) -> int:
         return 0
     if _is_out_of_scope(name, peer):
         return 0
-    if name.has_waypoint and peer.envoys_lack_family:
+    if name.has_waypoint and (peer.envoys_lack_family or peer.envoy.is_for_errors):
         return 0
     if name.has_waypoint:
         return peer.envoy.entry.weight if peer.envoy.entry and not peer.hop.balances else peer.weight

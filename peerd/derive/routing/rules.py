@@ -237,10 +237,16 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
         name.plan,
     )
     may_eject = bool(total or local_pods) and any(rule.leaves_ready_pods for rule in name.attached_rules)
+    # Beside local Pods, a standby would take a Pod's share wherever Envoys do not put it last.
+    is_unnoticed = name.puts_gateways_last if local_pods else bool(total) and name.detects_outliers
     waiting = (
         plan.standbys if plan else {peer.link for peer in peers if peer.has_lower_priority and peer.pods}
     )
-    standbys = waiting if may_eject else ()
+    standbys = set(waiting if may_eject or (is_unnoticed and name.attached_rules) else ())
+    if plan and plan.after_local and is_unnoticed and name.serves_locally:
+        standbys = {
+            to.link for to in peers if to.link in plan.after_local and not (to.is_direct or to.weight)
+        }
     factor = max(1, _BEFORE_STANDBYS // total) if standbys and not local_pods else 1
     in_use = (
         peer for peer in peers if peer.envoy.sidecar_pods and (may_eject or not peer.has_lower_priority)
@@ -256,6 +262,7 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
     return [
         peer.with_envoy(
             weight=weights[peer.link] * factor or int(peer.link in standbys),
+            is_for_errors=is_unnoticed and peer.link in standbys and not weights[peer.link],
             # Envoys get the same Pods of a direct peer as ztunnels, or none.
             is_eligible=peer.envoy.is_eligible
             and not (peer.is_direct and peer.weight and not weights[peer.link]),
@@ -346,7 +353,8 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
         return EntryAssignment(
             weight=weight,
             weight_if_healthy=weight if if_healthy == peer.route else entry_weight(peer, if_healthy),
-            keeps_locality=not (plan or peer.hop.balances or (lower_priority and not name.is_mixed)),
+            keeps_locality=not (plan or peer.hop.balances or (lower_priority and not name.is_mixed))
+            and not peer.envoy.is_for_errors,
             is_switched=bool(peer.hop.bypass_reason) if by_hop else len(peers) > 1,
             is_selected=name.is_mixed or not name.serves_locally,
         )

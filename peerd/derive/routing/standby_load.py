@@ -5,7 +5,10 @@ A traffic distribution or a steering annotation asks for standbys, so it causes 
 
 from collections import defaultdict
 
+from msgspec.structs import replace
+
 from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.traffic_policies import locality_rule
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import ServiceInfo
@@ -69,10 +72,11 @@ class StandbyLoad:
             localities_of(imported)
         ):
             return ""
-        usual = self._given.mesh.of(ctx).config.locality_lb_setting.prefers_own_zone
-        for rule in name.traffic_rules:
-            if rule.detects_outliers and (usual if rule.prefers_own_zone is None else rule.prefers_own_zone):
-                return f"the outlier detection of {rule} makes Envoys prefer their zone"
+        usual = locality_rule(self._given.mesh.of(ctx).config.locality_lb_setting)
+        others = (rule for rule in name.traffic_rules if rule not in name.attached_rules)
+        for policy in (*name.requests.policies, *(to for rule in others for to in rule.policies)):
+            if replace(policy, locality=policy.locality or usual).prefers_own_zone:
+                return f"the outlier detection of {policy.rule} makes Envoys prefer their zone"
         return ""
 
 

@@ -40,6 +40,7 @@ class SteeringPlan(Record, frozen=True):
     weighted: bool
     # The peers that are next in line, if all candidates are behind gateways (`RemoteEndpoints.standbys`).
     standbys: frozenset[str] = frozenset()
+    after_local: frozenset[str] = frozenset()  # the peers that are next in line, if we alone get calls
 
     @property
     def parts(self) -> dict[str, float]:
@@ -97,10 +98,11 @@ def plan_steering(
     for each in waiting:
         reason = Reason.NO_WEIGHT if groups[0].weights else Reason.STANDBY
         routes[each.peer] = _route(each, reason, WHOLE if each.peer in staying else 0, 0)
-    standbys = frozenset[str]()
+    plan = SteeringPlan(service, author, routes, weighted)
+    next_in_line = frozenset(_divide_calls(_priority_groups(steering, waiting), steering.min_ready)[0])
     if all(each.behind_gateway for each in candidates):
-        standbys = frozenset(_divide_calls(_priority_groups(steering, waiting), steering.min_ready)[0])
-    return SteeringPlan(service, author, routes, weighted, standbys)
+        return msgspec.structs.replace(plan, standbys=next_in_line)
+    return msgspec.structs.replace(plan, after_local=next_in_line) if parts.keys() == {""} else plan
 
 
 def changes_nothing(steering: Steering, candidates: Sequence[SteeringCandidate]) -> bool:

@@ -12,6 +12,7 @@ from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.derive.routing.weights import ALL_PEERS
 from peerd.limits import MIRROR_WEIGHT
 from peerd.model.address import Workload
+from peerd.model.mirror import weight_divisor
 from peerd.model.routing import WHOLE
 
 _MOST_IDENTITIES = 4  # a peer that has more gets over 1 % of the calls of ztunnels
@@ -29,7 +30,8 @@ def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> d
     if plan is not None and plan.weighted:
         whole = plan.whole_weight(local) or MIRROR_WEIGHT.value
         wanted = {peer.link: whole * (peer.route.part or 0) for peer in called}
-        exact = {peer.link: round(ALL_PEERS * (peer.route.part or 0)) for peer in called}
+        in_entries = ALL_PEERS // (weight_divisor(ALL_PEERS) if name.may_spread else 1)
+        exact = {peer.link: round(in_entries * (peer.route.part or 0)) for peer in called}
     elif local:
         wanted = {peer.link: _after_draining(name, peer) for peer in called}
     mirrored = [peer for peer in called if (peer.is_mirrored or name.is_mixed) and wanted[peer.link]]

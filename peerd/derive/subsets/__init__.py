@@ -15,4 +15,5 @@ Steps 3 and 4 wait until a route names one of the subsets. The gateway refuses c
 forbid west (egress.py).
 
 Pods on our own network need no address, only their labels. status.py says why a subset lacks a peer.
+weights.py makes steering hold within each subset, and envoy_shares.py tells the status the result.
 """

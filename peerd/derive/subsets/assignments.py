@@ -17,12 +17,12 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
 from peerd.derive.routing.ranks import BLOCKED, rank_of
 from peerd.derive.routing.tables import RoutingTables
-from peerd.derive.routing.weights import split_weight
 from peerd.derive.subsets.addresses import SubsetAddresses
 from peerd.derive.subsets.callers import SubsetCallers
 from peerd.derive.subsets.egress import SubsetEgress
 from peerd.derive.subsets.obstacles import SubsetObstacles
 from peerd.derive.subsets.records import Member, Obstacle, PeerMembers, SubsetAssignment
+from peerd.derive.subsets.weights import envoy_weight, with_shares
 from peerd.limits import SUBSET_GROUPS, SUBSET_LABELS
 from peerd.model.address import Port, Workload, WorkloadStatus
 from peerd.model.pod_groups import PodGroup, PodGroups, labels_in, may_share, selector_of, wider_selectors
@@ -87,16 +87,17 @@ class SubsetAssignments:
             ctx, self._given, self._tables, key, name, callers=self._callers, egress=self.egress
         )
         kinds = ctx.get(self._tables.exports.groups.kinds, name.service)
-        local = frozenset(
-            subset
-            for subset in name.subsets
-            if name.serves_locally or name.local_endpoints
-            if kinds is None  # we do not share our own Service, so its Pods are not grouped
-            or any(
-                subset.selects(dict(pod)) and subset.area.has(place, name.cluster, network)
-                for pod, place in kinds
+        counts = {
+            subset: sum(
+                pods
+                for (own, place), pods in kinds.items()
+                if subset.selects(dict(own)) and subset.area.has(place, name.cluster, network)
             )
-        )
+            for subset in name.subsets
+            if kinds is not None  # otherwise we do not share our own Service, so its Pods are not grouped
+        }
+        has_pods = name.serves_locally or name.local_endpoints
+        local = frozenset(subset for subset in name.subsets if has_pods and counts.get(subset, 1))
         peers = [
             (self._on_our_network if peer.is_direct else self._behind_gateway)(ctx, name, peer, judge)
             for peer in whole.peers
@@ -109,10 +110,11 @@ class SubsetAssignments:
                 free = [to for to in peers if subset.name in routed or any(m.part for m in to.of(subset))]
                 chosen = self._last_resort(ctx, key, subset, free) if free else set()
                 peers = [_with_subset(to, subset) if to.peer.link in chosen else to for to in peers]
+        peers = with_shares(name, peers, counts)
         has_others = name.is_ordinary or name.serves_locally or any(peer.is_direct for peer in whole.peers)
         if judge.named and not has_others:
             # Two writes are not atomic. So all peers count twice, and no WorkloadEntry has to go.
-            peers = [replace(to, rest=to.rest + _envoy_weight(name, to.peer)) for to in peers]
+            peers = [replace(to, rest=to.rest + envoy_weight(name, to.peer)) for to in peers]
         return SubsetAssignment(whole, tuple(peers), local, judge.needed_openings(peers))
 
     def _on_our_network(
@@ -121,8 +123,7 @@ class SubsetAssignments:
         """Return each Pod of a peer as a member, with the weight that it has in the whole Service."""
         keys, obstacle = label_keys(name.subsets), _worst(*judge.of_peer(peer))
         is_listed = not obstacle and (name.is_ordinary or name.is_mixed or not name.serves_locally)
-        called = split_weight(peer.weight, peer.pods, exact=True) if is_listed else ()
-        weights = {pod.uid: weight for pod, weight in called}
+        weights = peer.pod_weights_in_envoys if is_listed else {}
         members = (
             Member(
                 labels=tuple(pair for pair in pod.labels if pair[0] in keys),
@@ -166,7 +167,7 @@ class SubsetAssignments:
             wanted.add(selector)
             if follows_service:
                 groups[selector].append(group)
-        whole = _envoy_weight(name, peer)
+        whole = envoy_weight(name, peer)
         total = max(1, peer.ready_pods, sum(group.healthy for group in announced.groups))
         kinds, members = ctx.get(self._tables.exports.groups.kinds, name.service) or (), []
         for selector, equal in () if is_spare else groups.items():
@@ -234,15 +235,6 @@ class SubsetAssignments:
                 )
         best = min(ranks.values(), default=None)
         return {link for link, rank in ranks.items() if rank == best}
-
-
-def _envoy_weight(name: NameFacts, peer: PeerAssignment) -> int:
-    """Return the weight that Envoys would give a peer's gateway without subsets, and without the hop."""
-    if name.is_ordinary:
-        return peer.envoy.weight
-    if peer.envoy.entry is None or not peer.envoy.entry.is_selected:
-        return 0
-    return peer.envoy.weight if peer.hop.balances else peer.envoy.entry.weight
 
 
 def _within_weight(members: list[Member], weight: int, pods: int) -> list[Member]:

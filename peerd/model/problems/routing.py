@@ -37,6 +37,17 @@ class SteeringProblem(Area):
         "waypoints and gateways prefer their own zone, because {rule} has outlier detection",
         "set trafficPolicy.loadBalancer.localityLbSetting.enabled to false in that rule",
     )
+    NoFailoverOnErrors = Warn[str, str, str](
+        "the outlier detection of {rule} cannot move requests to the next cluster, because {cause}",
+        "{remedy}",
+        means="waypoints and gateways lack the standby cluster, because they would call it before any error",
+        remedy="the message names the cause and what to change",
+    )
+    DistributeOmitsPeers = Warn[str, str](
+        "waypoints and gateways cannot fail over to {clusters}, because {rule} distributes requests only"
+        " to other localities",
+        "add these clusters' regions to localityLbSetting.distribute, or remove that setting",
+    )
     WeightsSharePods = Warn[str, str](
         "istiod cannot steer {callers} so: {service}",
         "give each Service Pods of its own",

@@ -28,6 +28,11 @@ class SubsetProblem(Area):
         "run that version in another cluster too. Argo Rollouts gives Pods the same hash only if their"
         " templates are equal",
     )
+    StandbyGetsOtherRequests = Warn[str, str](
+        "requests without a subset also reach {subsets} in {clusters}, which should stand by",
+        "let each destination of the routes name a subset, or run that version in this cluster too",
+        means="a standby serves a subset, and istiod gives these Pods a part of the other requests too",
+    )
     TooManyPodGroups = Warn[int, int](
         "the subsets of other clusters lack some of these Pods, because peers get at most {keys} label keys"
         " and {groups} combinations of their values",

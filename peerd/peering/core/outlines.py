@@ -21,7 +21,7 @@ def decode_outline(told: pb.RouteOutline) -> RouteOutline | None:
         )
         for rule in told.rules[: OUTLINE_RULES.value + 1]
     )
-    outline = RouteOutline(tuple(rules), told.settings)
+    outline = RouteOutline(tuple(rules), told.settings, told.applied_settings, told.applied_rules)
     if outline.is_too_large:
         hit(OUTLINE_RULES)
         return None

@@ -93,6 +93,7 @@ def test_rounded_versions_do_not_raise_the_share_of_their_peer(count, west, shar
     mesh = Versions(
         "v1 " * (count - 1) + "v2", west, annotations=notes(weights=f"east={100 - share},west={share}")
     )
+    mesh.east.apply(put_all(route(gateway="plain", **{"": 100})))
     assert sum(percent for to, percent in mesh.reached().items() if to.startswith("west")) == share
 
 

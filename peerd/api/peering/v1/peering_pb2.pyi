@@ -176,12 +176,16 @@ class SubsetWays(_message.Message):
     def __init__(self, past_waypoint: _Optional[bool] = ..., by_route: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RouteOutline(_message.Message):
-    __slots__ = ("rules", "settings")
+    __slots__ = ("rules", "settings", "applied_settings", "applied_rules")
     RULES_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_RULES_FIELD_NUMBER: _ClassVar[int]
     rules: _containers.RepeatedCompositeFieldContainer[OutlineRule]
     settings: int
-    def __init__(self, rules: _Optional[_Iterable[_Union[OutlineRule, _Mapping]]] = ..., settings: _Optional[int] = ...) -> None: ...
+    applied_settings: int
+    applied_rules: int
+    def __init__(self, rules: _Optional[_Iterable[_Union[OutlineRule, _Mapping]]] = ..., settings: _Optional[int] = ..., applied_settings: _Optional[int] = ..., applied_rules: _Optional[int] = ...) -> None: ...
 
 class OutlineRule(_message.Message):
     __slots__ = ("table", "port", "conditions", "scope", "effect", "backends", "to_service", "stays", "own_weights")

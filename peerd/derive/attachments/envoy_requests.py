@@ -1,0 +1,79 @@
+"""Finds the subsets of a hostname that get requests from Envoys, and the policy that applies to each."""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+
+from msgspec.structs import replace
+
+from peerd.derive.attachments.destination_rules import policies_for
+from peerd.derive.attachments.routes import TrafficObject, in_order
+from peerd.derive.attachments.traffic_policies import TrafficPolicy, locality_rule
+from peerd.derive.local.services import ServiceInfo
+from peerd.model.kube.attached import ISTIO_GATEWAY
+from peerd.model.mesh import MeshConfig
+from peerd.model.record import Record
+
+
+class EnvoyRequests(Record, frozen=True):
+    """The subset "" stands for the requests that name none."""
+
+    subsets: tuple[str, ...] = ()  # that get requests; empty if no waypoint or route is known to send any
+    policies: tuple[TrafficPolicy, ...] = ()  # also of subsets with the weight 0. Our waypoint's come first
+    usual: tuple[tuple[str, int], ...] = ()  # the subsets and weights in the widest rule of our waypoint
+
+
+NO_REQUESTS = EnvoyRequests()
+
+
+def envoy_requests(
+    info: ServiceInfo,
+    host: str,
+    config: MeshConfig,
+    *,
+    own: list[TrafficObject],
+    leading: Sequence[TrafficObject],
+    rules_of: Callable[[str], list[TrafficObject]],
+) -> EnvoyRequests:
+    """Read the service's *own* routes, and all those *leading* to *host*.
+
+    *rules_of* returns the DestinationRules of the Envoys in a namespace.
+    """
+    waypoints, usual = [each.namespace for each in info.waypoints], Counter[str]()
+    uses = [(namespace, "", 1) for namespace in waypoints if _has_default_route(info, own)]
+    for route in sorted(leading, key=lambda route: route not in own):
+        callers = list(waypoints) if route in own and waypoints else []
+        if not callers and (route.targets or route.root_targets):
+            callers = [route.namespace]
+        for gateway in () if waypoints and info.service.ingress_use_waypoint else route.gateways:
+            # The Pods of an Istio Gateway need not run in its namespace.
+            is_istios = gateway.startswith(f"{ISTIO_GATEWAY.name}/")
+            callers += [gateway.split("/")[-2], *([config.root_namespace] if is_istios else [])]
+        uses += [(by, to.subset, to.weight) for by in callers for to in route.backends if to.host == host]
+    rules = [rule for _, rule in in_order(own) if any(to.host == host for to in rule.backends)]
+    widest = next((rule for rule in rules if not rule.matches), rules[-1] if rules else None)
+    for to in widest.backends if widest else ():
+        usual[to.subset] += to.weight if to.host == host else 0
+    asked = dict.fromkeys((by, subset) for by, subset, _ in uses or [(info.object.namespace, "", 0)])
+    applied = {by: rules_of(by) for by in dict.fromkeys(by for by, _ in asked)}
+    of_mesh = locality_rule(config.locality_lb_setting, is_of_mesh=True)
+    policies = (
+        replace(policy, locality=policy.locality or of_mesh)
+        for by, subset in asked
+        for port in info.service.ports
+        for policy in policies_for(applied[by], subset, port.service_port)
+    )
+    return EnvoyRequests(
+        tuple(dict.fromkeys(subset for _, subset, weight in uses if weight)),
+        tuple(dict.fromkeys(policies)),
+        tuple((+usual).items()) if own else (("", 1),),
+    )
+
+
+def _has_default_route(info: ServiceInfo, routes: list[TrafficObject]) -> bool:
+    """Return whether *routes* may leave out a port, on which a waypoint then calls the whole Service."""
+    conditions = [{match.name for match in rule.matches} for route in routes for rule in route.rules]
+    if len(info.service.ports) == 1:
+        return not conditions
+    are_http = {to.isdisjoint({"tcp", "tls"}) for to in conditions if to.isdisjoint({"port", ":port"})}
+    protocols = (dict(info.protocols).get(port.service_port) or "HTTP" for port in info.service.ports)
+    return not are_http.issuperset(to in {"HTTP", "HTTP2", "GRPC", "GRPC-WEB"} for to in protocols)
