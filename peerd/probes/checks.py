@@ -63,6 +63,11 @@ class Checks:
         if not failure:
             self.answered_at = now
 
+    def has_just_returned(self, now: float) -> bool:
+        """Return whether the path answers after a failure, and still waits or has only just ceased to."""
+        is_recent = self.health is Health.GOOD and now - self.since < STABLE_SECONDS[0]
+        return self.health is Health.RECOVERING or (is_recent and self._relapses > 0)
+
     def _stalled_until(self, returned_at: float) -> float:
         """Return the time until which connections from before a silence may hang, with any new call in them.
 

@@ -20,7 +20,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, ProbedLink, ProbedService
 from peerd.peering.targets import Resolve
 from peerd.probes.base import Probe
-from peerd.probes.checks import Checks
+from peerd.probes.checks import FORGIVEN_SECONDS, Checks
 from peerd.probes.handshakes import find_failure
 from peerd.probes.held_connections import HeldConnections
 from peerd.probes.loss import GatewayChecks, LossMeter
@@ -67,6 +67,7 @@ class Prober:
         self._resolve = resolve
         self._resolve_announced = resolve_announced
         self._changed = changed
+        self._keep_waits_until = 0.0
         self._probe: Probe
         self._links: dict[ObjectKey, LinkResults] = {}
         self._tasks = Tasks()  # each is owned by the object that it fills
@@ -195,10 +196,30 @@ class Prober:
         def note(failure: str, began: float) -> None:
             before = checks.health, checks.failure, address.replaced
             link.note(address, checks, failure, began=began, now=self._clock.monotonic())
+            if failure and before[0] is Health.GOOD and checks.since - began >= sum(_WAITS):
+                self._end_waits(link, checks)
             if (checks.health, checks.failure, address.replaced) != before:
                 self._report(key, host_port_text((ip, port)), checks, before[0])
 
         await self._direct.repeat(ask, checks, note, GATEWAY_SECONDS, few=_FEW)
+
+    def _end_waits(self, link: LinkResults, slow: Checks) -> None:
+        """If a gateway got too *slow* while another peer waited for its calls, let neither wait any longer.
+
+        Otherwise each would break in turn under the other's calls. This happens seldom, so that a flapping
+        peer still has to wait.
+        """
+        if (now := self._clock.monotonic()) < self._keep_waits_until:
+            return
+        others = (
+            to for other in self._links.values() if other is not link for to in other.addresses.values()
+        )
+        if waited := [
+            checks for to in others for checks in to.records.values() if checks.has_just_returned(now)
+        ]:
+            self._keep_waits_until = now + FORGIVEN_SECONDS
+            for checks in (slow, *waited):
+                checks.forgive()
 
     def _report(self, key: ObjectKey, address: str, checks: Checks, before: Health | None) -> None:
         if checks.health is not None and checks.health is not before:

@@ -1,9 +1,13 @@
 """After a fault, whole peerds do little and come to rest. Seeds have too few Services and too little time."""
 
+import asyncio
 import os
 
 import pytest
 
+from peerd.transport.tasks import cancel_all
+from tests.simulation.addon.checks import Route
+from tests.simulation.addon.overload import limit_gateways
 from tests.simulation.addon.steady import steady_mesh
 from tests.support.rigs.virtual import virtual
 
@@ -91,6 +95,25 @@ async def test_pauses_of_all_replicas_move_no_call_and_write_nothing(runs, pause
         # istiod connects again if a ping takes 15 s. The replicas must then tell each other where it reads.
         has_reconnected = pauses > 15 and mesh.fabric.of(mesh.istiod.name) != connections
         assert mesh.writes().keys() <= ({"secrets"} if has_reconnected else set())
+
+
+@pytest.mark.parametrize("reserve", [1.05, 1.1, 1.2])
+@virtual
+async def test_two_gateways_without_reserve_do_not_break_in_turn_under_each_others_calls(reserve):
+    def routes(_cluster):
+        return [Route("east", to, "s0", is_detour=False) for to in ("west", "north") if mesh.called(to)]
+
+    async with steady_mesh([{"east": 1, "west": 1, "north": 1}]) as mesh:
+        mesh.world.validators.routes = routes
+        limit = asyncio.create_task(limit_gateways(mesh.world, mesh.east, reserve))
+        try:
+            await mesh.cut("north", 4)
+            await mesh.wait(50)
+            for _ in range(60):
+                await mesh.wait(1)
+                assert mesh.called("west") == mesh.called("north") == {"s0"}
+        finally:
+            await cancel_all(limit)
 
 
 async def _skip_hours(mesh, hours):
