@@ -37,7 +37,7 @@ from peerd.publish.conditions import problem
 from peerd.publish.events import NOTICE_REASONS, WARNING, Events, InvolvedObject, reason_of
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
 from peerd.publish.remote_secrets import RemoteSecrets
-from peerd.publish.service_conditions import MOVED
+from peerd.publish.service_conditions import MOVED, TIMED_BY_REASON
 from peerd.publish.status_publisher import PEERD_CONDITIONS, STATUS_KINDS, StatusPublisher
 from peerd.transport.tasks import is_set_within
 
@@ -83,6 +83,7 @@ class Publishing:
             notify=self._notice,
             transitioned=self._transition,
             owns=PEERD_CONDITIONS.__contains__,
+            timed_by_reason=TIMED_BY_REASON,
         )
         self._statuses = StatusPublisher(
             self.writer,

@@ -6,7 +6,7 @@ someone added to that part is drift too.
 """
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from typing import Any
 
 from peerd.model.generated import FIELD_MANAGER
@@ -96,26 +96,28 @@ def _annotations(tree: Tree) -> Mapping[str, Any]:
     return (tree.get("metadata") or {}).get("annotations") or {}
 
 
-def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[str, Any]:
+def with_transition_times(
+    desired: Tree, live: Tree | None, now: str, by_reason: Container[str] = ()
+) -> dict[str, Any]:
     """Give each condition a `lastTransitionTime`.
 
     A condition whose state is unchanged keeps the time that it has in *live*. Other conditions get *now*.
+    The state is the status, and for the types in *by_reason* also the reason.
     """
+
+    def state(condition: Tree) -> tuple[object, ...]:
+        type_ = condition.get("type")
+        return type_, condition.get("status"), str(type_) in by_reason and condition.get("reason")
+
     status = desired.get("status")
     if not isinstance(status, Mapping) or not isinstance(status.get("conditions"), list):
         return dict(desired)
-    times = {_state(condition): condition.get("lastTransitionTime") for condition in _conditions(live)}
+    times = {state(condition): condition.get("lastTransitionTime") for condition in _conditions(live)}
     conditions = [
-        {**condition, "lastTransitionTime": times.get(_state(condition)) or now}
+        {**condition, "lastTransitionTime": times.get(state(condition)) or now}
         for condition in status["conditions"]
     ]
     return {**desired, "status": {**status, "conditions": conditions}}
-
-
-def _state(condition: Tree) -> tuple[object, ...]:
-    """`Routed` stays true when calls move, so its reason counts too."""
-    is_routed = condition.get("type") == "peering.peerd.io/Routed"
-    return condition.get("type"), condition.get("status"), is_routed and condition.get("reason")
 
 
 def transitions(desired: Tree, live: Tree | None) -> Iterator[tuple[Tree | None, Tree]]:

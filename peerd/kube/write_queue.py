@@ -10,14 +10,21 @@ from peerd.kube.objects import Ref, SortKey
 from peerd.kube.turns import Turns, Urgency
 from peerd.model.record import Record
 
-Lane = tuple[str, bool, int, bool]
-"""A group of writes: their plural, whether they are retries, how many may run at once, whether immediate."""
-
 _LANE_WRITES = {False: 32, True: 8}
 """How many concurrent writes a lane allows: for first attempts (False), and for retries (True)."""
 _LANE_REPORTS = {False: 4, True: 2}
 """The same limits for the statuses of Services. They are low, so that a slow API server gets few writes."""
 _PATIENCE = 3  # after so many failures in a row, an object waits behind all others
+
+
+class Lane(Record, frozen=True, order=True):
+    """A group of writes that has its own limit of concurrent requests."""
+
+    plural: str
+    is_retry: bool
+    room: int  # how many may run at once
+    is_immediate: bool
+
 
 _Line = tuple[tuple[int, bool], Lane]  # lower ranks are served first
 _Step = tuple[tuple[bool, int], Lane]  # the same among the objects of a topic
@@ -108,8 +115,8 @@ class WriteQueue:
         """
 
         def may_begin(line: _Line) -> bool:
-            _, is_retry, _, is_immediate = line[1]
-            must_wait = is_limited and is_retry if is_immediate else is_limited or is_paused
+            lane = line[1]
+            must_wait = is_limited and lane.is_retry if lane.is_immediate else is_limited or is_paused
             return not must_wait and self._has_room(line)
 
         line = min(filter(may_begin, self._lines), key=lambda line: line[0], default=None)
@@ -172,7 +179,7 @@ class WriteQueue:
 
     def _has_room(self, ranked: _Line | _Step) -> bool:
         lane = ranked[1]
-        return self._in_lane[lane] < lane[2]
+        return self._in_lane[lane] < lane.room
 
     def _next(self) -> int:
         self._numbers += 1
@@ -183,7 +190,7 @@ def _place(item: ManagedObject) -> _Place:
     """First attempts come before retries, and nothing waits for a retry. Deletions go in reverse `order`."""
     is_retry, deletes = item.failures > 0, item.manifest is None
     room = _LANE_REPORTS if item.turn.urgency is Urgency.REPORT else _LANE_WRITES
-    lane = item.ref.resource.plural, is_retry, room[is_retry], item.is_immediate
+    lane = Lane(item.ref.resource.plural, is_retry, room[is_retry], item.is_immediate)
     urgency = item.turn.urgency if item.failures < _PATIENCE else len(Urgency)
     topics = () if is_retry else dict.fromkeys((item.ref.namespace, topic) for topic in item.turn.topics)
     step = deletes, -item.order if deletes else item.order

@@ -22,7 +22,7 @@ import asyncio
 import math
 import random
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
@@ -64,6 +64,7 @@ class Writer:
         transitioned: receives changed conditions after they were written.
         owns: returns whether peerd is the only writer of a given condition type. A condition of such a type
             is removed if it is not requested.
+        timed_by_reason: the condition types whose `lastTransitionTime` also changes with their reason.
     """
 
     def __init__(
@@ -76,6 +77,7 @@ class Writer:
         notify: Callable[[Notice], None] = lambda _notice: None,
         transitioned: Callable[[Transition], None] = lambda _transition: None,
         owns: Callable[[str], bool] = lambda _type: False,
+        timed_by_reason: Container[str] = (),
     ) -> None:
         self._requests = ObjectRequests(client)
         self._clock = clock
@@ -83,7 +85,7 @@ class Writer:
         self._permit = permit or AlwaysAllowed()
         self._notices = Notices(notify)
         self._transitioned = transitioned
-        self._owns = owns
+        self._owns, self._timed_by_reason = owns, timed_by_reason
         self._items: dict[Ref, ManagedObject] = {}
         self._alone_from = -math.inf  # changes that are seen earlier may come from another replica
         self._queue = WriteQueue()
@@ -306,7 +308,7 @@ class Writer:
             await self._requests.merge(ref, removal)
         if ref.subresource:
             now = datetime.fromtimestamp(self._clock.time(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-            desired = with_transition_times(desired, tree, now)
+            desired = with_transition_times(desired, tree, now, self._timed_by_reason)
         answer = await self._requests.apply(ref, desired)
         removal = removal_patch(answer, desired) if item.exact else {}
         if removal and not item.is_server_form(removal):

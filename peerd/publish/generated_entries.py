@@ -166,7 +166,7 @@ class GeneratedEntries(Allocator):
         reasons = {
             service: reason
             for ref, reason in self._writer.refusals().items()
-            if (service := self._objects.weighted_service(str(ref)))
+            if (service := self._objects.dependents.weighted_service(str(ref)))
         }
         if changes := list(self._refused_weights.follow(reasons, now)):
             self._emit(changes)
@@ -194,7 +194,7 @@ class GeneratedEntries(Allocator):
         # Users look at their Service, not at the generated object.
         problems += (
             ProcessProblem.GlobalNameNotWritten(f"Service/{service}", "(global name)", key, reasons[key])
-            for service, key in sorted(self._objects.local_services(reasons).items())
+            for service, key in sorted(self._objects.dependents.local_services(reasons).items())
         )
         return (*problems, *islice(self._open_names(reasons), _NAMED))
 

@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from peerd.derive.commit import Commit
-from peerd.derive.names.generated_names import detour_name, private_selector
+from peerd.derive.names.generated_names import detour_name
 from peerd.kube.objects import LiveObject, Ref
 from peerd.kube.resources import GATEWAY, SERVICE_ENTRY, SERVICE_IMPORT
 from peerd.kube.turns import Turn
@@ -40,6 +40,7 @@ from peerd.model.generated import (
 )
 from peerd.model.problems.process import ProcessProblem
 from peerd.publish.entry_addresses import EntryAddresses
+from peerd.publish.generated_dependents import Dependents
 from peerd.publish.generated_facts import Facts, facts_of, keep, turn_of
 from peerd.publish.generated_handover import Handover
 from peerd.publish.generated_manifests import (
@@ -87,6 +88,7 @@ class GeneratedObjects:
         self._handover = Handover(self._wanted, self._live)
         self._second = SecondEntries(self._wanted, self._live)
         self._spares = SpareEntries(self._wanted, self._live)
+        self.dependents = Dependents(self._wanted, self._live, self._detours, self._names)
         self._has_news = False  # for the handover
 
     # -- what is wanted ----------------------------------------------------------------------------------
@@ -253,35 +255,6 @@ class GeneratedObjects:
 
     def is_wanted(self, key: str) -> bool:
         return key in self._wanted
-
-    def weighted_service(self, key: str) -> str:
-        """Return the Service in which a wanted entry gives a local Pod its weight, or ""."""
-        entry = self._wanted.get(key)
-        return entry.pod.service if isinstance(entry, GeneratedWorkloadEntry) and entry.pod else ""
-
-    def local_services(self, keys: Collection[str]) -> dict[str, str]:
-        """Return the local Services whose calls depend on objects of *keys*, each with one of these keys."""
-        labelled: dict[tuple[str, tuple[str, str]], set[str]] = {}
-        found, weighted = [], {}
-        for key in keys:
-            record = self._detours.get(key) or self._wanted.get(key) or self._live.get(key)
-            if isinstance(record, GeneratedServiceEntry):
-                found.append((record, key))
-            elif service := self.weighted_service(key):
-                weighted[service] = key
-            elif isinstance(record, GeneratedWorkloadEntry | Facts):
-                for label in record.labels:
-                    labelled.setdefault((ref_of(key).namespace, label), set()).add(key)
-        for entry in self._detours.values() if labelled else ():
-            # The second selector applies once we have no ready Pod.
-            for selector in filter(None, (entry.selector, private_selector(entry.hosts[0]))):
-                matches = (labelled.get((entry.namespace, label), set()) for label in selector)
-                if selected := set.intersection(*matches):
-                    found.append((entry, min(selected)))
-        # A name in `_names` is served only by other clusters, so the Service may not exist in this cluster.
-        return weighted | {
-            entry.service: key for entry, key in reversed(found) if entry.name_key not in self._names
-        }
 
     @property
     def unwritten(self) -> Mapping[str, Collection[str]]:

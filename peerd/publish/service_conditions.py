@@ -46,6 +46,8 @@ WAITING = "Waiting"
 CLOSED = "Closed"
 
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
+TIMED_BY_REASON = (ROUTED,)
+"""`Routed` stays true when calls move, so a new reason counts as a transition too."""
 
 _ROUTED_REASONS = (NO_WAY, "NoEndpoints", MOVED, AS_USUAL, CLOSED)  # the first that any name has is shown
 _WITHOUT_PODS = {"OnlyElsewhere", "NoEndpoints", ReachProblem.PeersLeftOut.reason}  # reasons of Reachable

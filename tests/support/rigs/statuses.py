@@ -14,6 +14,7 @@ from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path, PathFacts, PeerFacts
+from peerd.publish.service_conditions import TIMED_BY_REASON
 from peerd.publish.status_publisher import PEERD_CONDITIONS, StatusPublisher
 from tests.support.fakes.fake_objects import FakeObjects
 from tests.support.fakes.stepping import SteppedTime
@@ -35,6 +36,7 @@ class StatusRig:
             clock=self.clock,
             source=random.Random(1),
             owns=PEERD_CONDITIONS.__contains__,
+            timed_by_reason=TIMED_BY_REASON,
         )
         mode = RunMode.BESIDE if with_istiod else RunMode.STANDALONE
         self.statuses = StatusPublisher(
