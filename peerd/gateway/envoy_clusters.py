@@ -88,6 +88,19 @@ _COMMON = pb.Cluster(
     ),
 ).SerializeToString(deterministic=True)
 
+_TCP_USER_TIMEOUT = 18  # as in Linux, where the gateway runs
+# Keepalive rests while data is unacknowledged, so a busy tunnel would hang for 15 minutes. This ends any
+# tunnel after 30 s of silence. It also counts a Pod that reads nothing, so it suits only HBONE, which always
+# reads. A sidecar stops reading while its application does.
+_TO_HBONE = pb.Cluster(
+    upstream_bind_config=pb.BindConfig(
+        socket_options=[pb.SocketOption(level=socket.IPPROTO_TCP, name=_TCP_USER_TIMEOUT, int_value=30_000)]
+    ),
+    upstream_connection_options=pb.UpstreamConnectionOptions(
+        tcp_keepalive=pb.TcpKeepalive(keepalive_time=UInt32Value(value=10))
+    ),
+).SerializeToString(deterministic=True)
+
 _HTTP_OPTIONS = "extensions.upstreams.http.v3.HttpProtocolOptions"
 _HTTP2 = pb.UpstreamHttpOptions(
     explicit_http_config=pb.UpstreamHttpOptions.ExplicitHttpConfig(
@@ -115,9 +128,14 @@ _CLUSTER_TYPE = any_header(CLUSTER)
 _ENDPOINT_TYPE = any_header(ENDPOINT)
 
 
+def _carries_hbone(name: str) -> bool:
+    """Return whether a cluster passes its callers' own HBONE on, unlike those for sidecars and bridges."""
+    return "/" not in name.removeprefix(CHOSEN_CLUSTERS).removeprefix(PAST_WAYPOINT)
+
+
 def copy_for_envoys(name: str, cluster: GatewayCluster | None) -> Iterator[ResourceChange]:
     """Yield the change of a cluster's copy for peers' Envoys (choose_balancer.lua). Sidecars need none."""
-    if "/" not in name.removeprefix(CHOSEN_CLUSTERS).removeprefix(PAST_WAYPOINT):
+    if _carries_hbone(name):
         copy = None if cluster is None else encode_cluster(cluster, for_envoys=True)
         yield ResourceChange(CLUSTER, FOR_ENVOYS + name, copy)
 
@@ -139,7 +157,8 @@ def encode_cluster(cluster: GatewayCluster, *, for_envoys: bool = False) -> Reso
         own.transport_socket.CopyFrom(envoy_tls.as_client("h2" if is_hbone else "istio", callees))
         if is_hbone:
             speak_http(own, _HTTP2)
-    payload = _COMMON + own.SerializeToString(deterministic=True)
+    timeouts = _TO_HBONE if _carries_hbone(cluster.authority) else b""
+    payload = _COMMON + timeouts + own.SerializeToString(deterministic=True)
     version = version_of(payload)
     return Resource(own.name, version, frame(own.name, version, _CLUSTER_TYPE, payload))
 
@@ -177,7 +196,7 @@ def _unseen(endpoints: GatewayEndpoints) -> bytes:
     fields that determine the order of the endpoints. That order depends on the gateway's place, so it is
     computed only when the endpoints are sent.
     """
-    parts = [_FOR_ENVOYS]  # an upgrade may add or change these clusters
+    parts = [_FOR_ENVOYS, _TO_HBONE]  # an upgrade may add or change these clusters
     parts += [f"{scope:d}".encode() for scope in endpoints.prefers]
     parts += [host.encode() for host in endpoints.hosts]
     parts += [b"%d" % port for port in endpoints.ports]

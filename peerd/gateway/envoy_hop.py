@@ -33,6 +33,7 @@ from peerd.model.address import parse_ip
 from peerd.model.gateway_config import GatewayListener, ListenerKind
 from peerd.model.hop import HopTarget
 from peerd.model.resource import CLUSTER, Resource
+from peerd.model.subset_addresses import is_subset_target
 
 _TUNNELS = number(limits.GATEWAY_TUNNELS)
 _LIMITS = pb.CircuitBreakers(
@@ -50,19 +51,10 @@ _LIMITS = pb.CircuitBreakers(
 # loss of a packet or two.
 _CONNECT = Duration(seconds=3)
 _PINGS = pb.KeepaliveSettings(interval=Duration(seconds=1), timeout=Duration(seconds=2, nanos=400_000_000))
+# Subsets retry in no other cluster, so they gain little by haste. A far and lossy path can need four seconds.
+_SUBSET_PINGS = pb.KeepaliveSettings(interval=Duration(seconds=1), timeout=Duration(seconds=10))
 # A ping must not wait behind much data, or an upload over a slow network would look like a silent peer.
 _UNSENT = pb.SocketOption(level=socket.IPPROTO_TCP, name=socket.TCP_NOTSENT_LOWAT, int_value=65_536)
-_HTTP2 = pb.UpstreamHttpOptions(
-    common_http_protocol_options=pb.HttpProtocolOptions(idle_timeout=Duration(seconds=300)),  # as ztunnel
-    explicit_http_config=pb.UpstreamHttpOptions.ExplicitHttpConfig(
-        http2_protocol_options=pb.Http2ProtocolOptions(
-            max_concurrent_streams=UInt32Value(value=100),  # more connections reach more of its replicas
-            initial_stream_window_size=number(limits.GATEWAY_WINDOW_BYTES),
-            initial_connection_window_size=CONNECTION_WINDOW,
-            connection_keepalive=_PINGS,
-        )
-    ),
-)
 # Each identity gets its own connections. So if a peer closes one for a caller's fault, no other suffers.
 _POOL_KEY = pb.SetFilterState.FilterStateValue(
     object_key="peerd.caller",
@@ -123,8 +115,22 @@ def encode_target(key: str, target: HopTarget) -> Resource:
         circuit_breakers=_LIMITS,
         transport_socket=envoy_tls.as_client("h2", identities, envoy_tls.ALL_ROOTS_FILE),
     )
-    speak_http(cluster, _HTTP2)
+    speak_http(cluster, _http2(_SUBSET_PINGS if is_subset_target(key) else _PINGS))
     return resource(name, CLUSTER, cluster)
+
+
+def _http2(pings: pb.KeepaliveSettings) -> pb.UpstreamHttpOptions:
+    return pb.UpstreamHttpOptions(
+        common_http_protocol_options=pb.HttpProtocolOptions(idle_timeout=Duration(seconds=300)),  # as ztunnel
+        explicit_http_config=pb.UpstreamHttpOptions.ExplicitHttpConfig(
+            http2_protocol_options=pb.Http2ProtocolOptions(
+                max_concurrent_streams=UInt32Value(value=100),  # more connections reach more of its replicas
+                initial_stream_window_size=number(limits.GATEWAY_WINDOW_BYTES),
+                initial_connection_window_size=CONNECTION_WINDOW,
+                connection_keepalive=pings,
+            )
+        ),
+    )
 
 
 def encode_relay() -> Resource:

@@ -18,6 +18,11 @@ Refusals = dict[str, tuple[str, ...]]
 """The targets that callers may not use, by `<namespace>/<account>`, or by namespace for all others."""
 
 
+def is_subset_target(key: str) -> bool:
+    """Return whether a key comes from `subset_target`. The hop's are only `<namespace>/<name>`."""
+    return key.count("/") > 1
+
+
 def subset_target(link: str) -> str:
     """Return the key of a peer's HopTarget. The local hop has its own, which end with the hop."""
     return f"subsets/{link}"

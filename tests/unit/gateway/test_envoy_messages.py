@@ -1,6 +1,7 @@
 """The resources that gateways receive, decoded with Envoy's own message types."""
 
 import re
+import socket
 
 import pytest
 from envoy.config.cluster.v3 import cluster_pb2
@@ -9,13 +10,18 @@ from envoy.config.listener.v3 import listener_pb2
 from envoy.config.route.v3 import route_pb2
 from envoy.extensions.filters.network.http_connection_manager.v3 import http_connection_manager_pb2
 from envoy.extensions.transport_sockets.tls.v3 import tls_pb2
+from envoy.extensions.upstreams.http.v3.http_protocol_options_pb2 import HttpProtocolOptions
 
 from peerd import limits
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
+from peerd.gateway.envoy_hop import encode_target
 from peerd.gateway.envoy_listeners import PEERS_CLUSTER, encode_listener
 from peerd.gateway.envoy_routes import AUTHORITY, encode_route
 from peerd.model.address import Locality
 from peerd.model.gateway_config import (
+    CHOSEN_CLUSTERS,
+    PAST_WAYPOINT,
+    SIDECAR_CLUSTERS,
     GatewayCluster,
     GatewayEndpoint,
     GatewayEndpoints,
@@ -23,6 +29,8 @@ from peerd.model.gateway_config import (
     GatewayPlace,
     ListenerKind,
 )
+from peerd.model.hop import HopTarget
+from peerd.model.subset_addresses import subset_target
 from peerd.xds.core.protobuf import decode_frame
 
 NAME = "reviews.shop.mesh.internal:80"
@@ -42,6 +50,30 @@ def test_a_cluster_is_named_after_its_authority_and_finds_its_endpoints_by_servi
     assert cluster.circuit_breakers.thresholds[0].max_connections.value == limits.GATEWAY_TUNNELS.value
     assert cluster.outlier_detection.max_ejection_percent.value == 50
     assert len(resource.frame) < 512
+
+
+@pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="needs Linux")
+@pytest.mark.parametrize("prefix", ["", CHOSEN_CLUSTERS, PAST_WAYPOINT, SIDECAR_CLUSTERS])
+def test_a_busy_tunnel_to_a_silent_pod_ends_but_a_sidecar_may_stop_reading(prefix):
+    resource = encode_cluster(GatewayCluster(prefix + NAME, "endpoints"))
+    cluster = cluster_pb2.Cluster.FromString(decode_frame(resource.frame).payload)
+    with socket.socket() as connection:
+        for option in cluster.upstream_bind_config.socket_options:
+            connection.setsockopt(option.level, option.name, option.int_value)
+        milliseconds = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT)
+    assert milliseconds == (0 if prefix == SIDECAR_CLUSTERS else 30_000)
+
+
+@pytest.mark.parametrize(
+    ("key", "least", "most"), [("subsets/west", 2, 4), (subset_target("a/west"), 10, 12)]
+)
+def test_the_hop_leaves_a_silent_peer_sooner_than_subsets_do(key, least, most):
+    resource = encode_target(key, HopTarget((("192.0.2.1", 15008),), ("spiffe://a/ns/b/sa/c",)))
+    cluster = cluster_pb2.Cluster.FromString(decode_frame(resource.frame).payload)
+    (packed,) = cluster.typed_extension_protocol_options.values()
+    http = HttpProtocolOptions.FromString(packed.value).explicit_http_config
+    pings = http.http2_protocol_options.connection_keepalive
+    assert least <= pings.timeout.seconds < most - pings.interval.seconds
 
 
 def test_endpoints_have_a_locality_and_a_weight():
