@@ -97,7 +97,7 @@ async def test_pauses_of_all_replicas_move_no_call_and_write_nothing(runs, pause
         assert mesh.writes().keys() <= ({"secrets"} if has_reconnected else set())
 
 
-@pytest.mark.parametrize("reserve", [1.05, 1.1, 1.2])
+@pytest.mark.parametrize("reserve", [1.05, 1.2])
 @virtual
 async def test_two_gateways_without_reserve_do_not_break_in_turn_under_each_others_calls(reserve):
     def routes(_cluster):

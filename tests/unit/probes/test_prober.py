@@ -242,3 +242,18 @@ async def test_a_gateway_that_hangs_up_on_a_stopped_peerd_has_no_relapse(rig):
 
     rig.handshake = stopped_once
     assert await rig.seconds_until(lambda: rig.path is Path.REACHED) < 17
+
+
+@with_rig
+async def test_a_gateway_that_gets_slow_while_another_waits_skips_its_own_wait_only_once(rig):
+    await rig.watch(path(), path(B, name="north"))
+    waits = []
+    for _ in range(2):
+        rig.answers[B] = REFUSE
+        await asyncio.sleep(3)
+        del rig.answers[B]
+        rig.delay = lambda: 4 if rig.asked[-1] == A else 0.01
+        await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE)
+        rig.delay = lambda: 0.01
+        waits.append(await rig.seconds_until(lambda: rig.path is Path.REACHED))
+    assert waits[0] < 5 < 15 < waits[1]
