@@ -27,7 +27,7 @@ _PEERS_PER_STEP = 100
 
 def take_snapshot(peerd: Components) -> Generator[None, None, Snapshot]:
     """Return the present state. It is read in steps, because 20,000 streams take 0.2 s."""
-    streams, peers, paths = [], [], {}
+    streams, peers, paths, qualities = [], [], {}, {}
     for connection in peerd.registry:
         streams.append(_stream_view(connection))
         if len(streams) % _STREAMS_PER_STEP == 0:
@@ -35,6 +35,8 @@ def take_snapshot(peerd: Components) -> Generator[None, None, Snapshot]:
     for peer in peerd.federation.table.rows():
         peers.append(peer)
         paths[peer.key] = peerd.paths.facts(peer.key).path
+        if quality := peerd.paths.quality(peer.key):
+            qualities[peer.key] = quality
         if len(peers) % _PEERS_PER_STEP == 0:
             yield
     info, registry, ca = peerd.federation.info, peerd.registry, peerd.identity.ca
@@ -53,6 +55,7 @@ def take_snapshot(peerd: Components) -> Generator[None, None, Snapshot]:
         streams=tuple(streams),
         peers=tuple(peers),
         paths=paths,
+        qualities=qualities,
         affected=dict(peerd.paths.affected),
         troubles=None if own_cluster is None else dict(own_cluster.publishing.troubles),
         diagnostics=tuple(in_view_of_calls(peerd.problems.present(), failed_over)),

@@ -21,7 +21,8 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.older_versions import bars_importer
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.links import PeerProblem
-from peerd.model.routing import WORKLOADS_FIX, Reason
+from peerd.model.problems.paths import PathProblem
+from peerd.model.routing import LOSS_FIX, WORKLOADS_FIX, Reason
 
 
 def unseen(cluster: str, home: View, far: View | None) -> str:
@@ -53,6 +54,8 @@ def clusters_step(service: Service, port: int, chosen: Mapping[str, Chosen], hom
             if cluster in offered and (scopes or home.served.mode.has_mirrors):
                 reason = Reason.FARTHER.value
                 text = f"stands by, because the name prefers the caller's {scopes or 'zone'}"
+        if not share and reason == Reason.LOSSY:  # it gets no step of its own
+            text += _figures(cluster, home)
         destinations.append(Destination(cluster, share, reason, text))
     total = sum(shares.values(), Fraction())
     text = listed(f"{cluster} gets {percent(share)}" for cluster, share in shares.items())
@@ -70,8 +73,29 @@ def gateway_step(service: Service | None, port: int, chosen: Chosen, home: View,
     """Return the path to the *chosen* endpoints, which are in one other cluster or network."""
     first, judgement = next(iter(chosen)), _path(service, port, list(chosen), home)
     if judgement.result is Result.OK:
-        judgement = Judgement(Result.OK, judgement.text + _local_hop(first, caller, home))
+        text = judgement.text + _local_hop(first, caller, home)
+        judgement = (
+            lossy_path(first.cluster_id, text) if _is_lossy(first, home) else Judgement(Result.OK, text)
+        )
     return judgement.at(StepKind.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction()))
+
+
+def lossy_path(cluster: str, *details: str) -> Judgement:
+    text = "; ".join([f"the path to {cluster} loses packets", *details])
+    return Judgement(Result.SUSPECT, text, LOSS_FIX.format(cluster=cluster), PathProblem.PeerPathIsLossy.code)
+
+
+def _is_lossy(endpoint: Workload, home: View) -> bool:
+    """Only the path to a gateway is measured, so it says nothing of Pods that are called directly."""
+    link = home.served.link(endpoint.cluster_id)
+    if link is not None and link.lossy and endpoint.network != home.served.network:
+        return True
+    return any(to.cluster == endpoint.cluster_id and to.reason == Reason.LOSSY for to in home.served.shares)
+
+
+def _figures(cluster: str, home: View) -> str:
+    link = home.served.link(cluster)
+    return f" ({link.quality})" if link and link.quality else ""
 
 
 def _failed_probes(cluster: str, silent: str, home: View) -> Diagnostic | None:
@@ -116,7 +140,8 @@ def _path(service: Service | None, port: int, endpoints: list[Workload], home: V
     gateways = [each.network_gateway for each in endpoints if each.network_gateway is not None]
     places = listed(f"{key_of(each).rpartition('/')[2]}:{each.hbone_mtls_port}" for each in gateways)
     places = listed(home.records.hop(first)[1]) or places
-    path, silent = f"the call enters at {places}", f"{cluster}'s gateway {places} does not answer"
+    path = f"the call enters at {places}{_figures(cluster, home)}"
+    silent = f"{cluster}'s gateway {places} does not answer"
     if first.network == home.served.network:
         path, silent = "none, because the clusters share a network", f"{cluster}'s Pods do not answer"
     elif not gateways or any(home.records.gateway(each, first.namespace) is None for each in gateways):

@@ -39,6 +39,7 @@ class Routed(Record, frozen=True):
     others: tuple[str, ...] = ()
     exporters: tuple[str, ...] = ()  # all other clusters that have the name
     is_probed: bool = False  # a fault of a gateway would show
+    lossy: tuple[str, ...] = ()  # the path to these clusters loses packets
 
 
 def derived_view(call: Call, objects: Objects, context: str) -> View:
@@ -178,6 +179,7 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
             others=() if stays else details.called,
             exporters=exporters or details.exporters,
             is_probed=True,
+            lossy=details.lossy,
         )
     if has_own or not exporters:
         return Routed()

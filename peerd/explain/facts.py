@@ -9,6 +9,7 @@ from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.mode import RunMode
 from peerd.model.older_versions import with_code
 from peerd.model.record import Record
+from peerd.model.routing import PathQuality
 
 Tree = Mapping[str, Any]
 """A Kubernetes object, as the API server returns it."""
@@ -43,6 +44,8 @@ class LinkStatus(Record, frozen=True, rename="camel"):
     state: str = "live"
     error: str = ""
     unreachable: bool = False  # it does not answer probes
+    lossy: bool = False
+    quality: PathQuality | None = None  # of the path to its gateway
 
 
 class Served(Record, frozen=True, rename="camel"):

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from peerd.explain.facts import PodPort
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.printable import some
+from peerd.model.problems.paths import PathProblem
 from peerd.model.record import Record
 
 ASK_OPERATOR = "let an operator run this command"
@@ -79,6 +80,11 @@ class Step(Record, frozen=True):
     code: str = ""  # if the cause is a problem of the catalogue
     manifest: str = ""  # the YAML of an object that lets the call pass, to be applied in `cluster`
 
+    @property
+    def is_lossy(self) -> bool:
+        """Whether lost packets fail some of its calls by chance. The others go on."""
+        return self.code == PathProblem.PeerPathIsLossy.code
+
 
 class Explanation(Record, frozen=True):
     """The steps of a call. Unless `exact`, it is not known how the calls are shared among clusters."""
@@ -89,9 +95,9 @@ class Explanation(Record, frozen=True):
 
     @property
     def decisive(self) -> Step | None:
-        """The first step with the worst result; None if the call works."""
+        """The first step with the worst result; None if the call works. Loss hides no surer cause."""
         for result in (Result.FAILED, Result.SUSPECT, Result.UNKNOWN):
-            for step in self.steps:
+            for step in sorted(self.steps, key=lambda step: step.is_lossy):
                 if step.result is result:
                     return step
         return None
@@ -102,7 +108,8 @@ class Explanation(Record, frozen=True):
         return any(step.result in {Result.FAILED, Result.SUSPECT} for step in self.steps)
 
     def share(self, result: Result) -> Fraction:
-        return min(Fraction(1), sum((step.share for step in self.steps if step.result is result), Fraction()))
+        shares = (step.share for step in self.steps if step.result is result and not step.is_lossy)
+        return min(Fraction(1), sum(shares, Fraction()))
 
     @property
     def verdict(self) -> str:
@@ -114,6 +121,8 @@ class Explanation(Record, frozen=True):
         rest = f"{step.text}; {step.fix}." if step.fix else f"{step.text}."
         if step.result is Result.UNKNOWN:
             return f"Nothing that is known stops the call, but {rest}"
+        if step.is_lossy:
+            return f"Some calls are slow or fail, because {rest}"
         share, probably = self.share(step.result), "probably " * (step.result is Result.SUSPECT)
         who = f"About {percent(share)} of the calls" if self.exact else "Some calls"
         start = f"The call {probably}fails" if share == 1 else f"{who} {probably}fail"

@@ -13,7 +13,7 @@ from peerd.explain import addon, attached, name, network, waypoint
 from peerd.explain.arrival import arrive, policy_steps
 from peerd.explain.bridge import behind_bridge, bridge_step
 from peerd.explain.caller import Caller, find_caller
-from peerd.explain.clusters import clusters_step, gateway_step, unseen
+from peerd.explain.clusters import clusters_step, gateway_step, lossy_path, unseen
 from peerd.explain.derived import Routed, routed
 from peerd.explain.facts import Call
 from peerd.explain.no_endpoint import causes, why_missing
@@ -317,7 +317,7 @@ class _Trace:
                     step = far.step(StepKind.GATEWAY, Result.OK, text, share=step.share)
                 yield step
                 rest = self._enter(network.after(caller, drops), cluster, service, step.share)
-                yield from rest if step.result is Result.OK else _only_drops(rest)
+                yield from rest if step.result is Result.OK or step.is_lossy else _only_drops(rest)
 
     def by_status(
         self, caller: Caller, service: Service, status: Routed, share: Fraction, own: Chosen | None = None
@@ -340,7 +340,9 @@ class _Trace:
             yield from self._arrive(home, caller, service, by_weight(own, part))
         for cluster in others:
             yield from (drops := network.to_link(home, caller, cluster, part))
-            if status.is_probed:
+            if cluster in status.lossy:
+                yield lossy_path(cluster).at(StepKind.GATEWAY, cluster, part)
+            elif status.is_probed:
                 yield Step(StepKind.GATEWAY, Result.OK, "the status reports no fault", "", cluster, part)
             else:
                 text = f"no status that you may read says whether {cluster}'s gateway answers"
@@ -374,7 +376,7 @@ class _Trace:
         yield from (drops := network.to_peer(self._home, caller, cluster, chosen))
         yield (step := gateway_step(service, self._port, chosen, self._home, caller.workload))
         rest = self._to_near_pods(network.after(caller, drops), cluster, chosen, service)
-        yield from rest if step.result is Result.OK else _only_drops(rest)
+        yield from rest if step.result is Result.OK or step.is_lossy else _only_drops(rest)
 
     def _to_near_pods(
         self, caller: Caller, cluster: str, chosen: Chosen, service: Service | None

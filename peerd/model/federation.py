@@ -162,6 +162,7 @@ class BackendStatus(Record, frozen=True):
     clusters: str  # as a status lists them
     without_pods: tuple[str, ...] = ()  # the clusters that have no ready Pod of it; at most STATUS_NAMES
     faults: str = ""  # words about the peers that its requests avoid, such as "west does not answer probes"
+    lossy: tuple[ClusterRoute, ...] = ()  # the peers that get requests despite loss; at most STATUS_NAMES
 
 
 class RouteStatus(Record, frozen=True):
@@ -211,6 +212,13 @@ class FederatedName(Record, frozen=True):
     def has_moved(self) -> bool:
         """Whether a cluster has lost calls. While the past is unknown, each avoided cluster counts."""
         return self.effect is Effect.MOVED if self.losses is None else bool(self.losses)
+
+    @property
+    def lossy(self) -> dict[str, str]:
+        """The link of each cluster that gets calls over a lossy path, also as the backend of a route."""
+        own = self.unusual if self.uses_own_endpoints else ()
+        routes = (*own, *(to for backend in self.routes.backends for to in backend.lossy))
+        return {to.cluster: to.peer for to in routes if to.route.is_called_despite_loss}
 
     @property
     def uses_own_endpoints(self) -> bool:

@@ -34,11 +34,20 @@ class Health(IntEnum):
     NO_ADDRESS = 6
 
 
-class PathQuality(Record, frozen=True):
-    """The measured figures of a path. They change all the time, so derivation and status never get them."""
+class PathQuality(Record, frozen=True, rename="camel"):
+    """The measured figures of a path. They change all the time, so they go into no derivation or write."""
 
     round_trip: float  # seconds
     loss: float  # the share of round trips that lose a packet in either direction, from 0 to 1
+
+    @property
+    def texts(self) -> tuple[str, str]:
+        """The round trip and the loss as users see them."""
+        milliseconds = 1000 * self.round_trip
+        return "<1 ms" if milliseconds < 1 else f"{milliseconds:,.0f} ms", f"{self.loss:.0%}"
+
+    def __str__(self) -> str:
+        return "round trip {}, loss {}".format(*self.texts)
 
 
 class ProbedLink(Record, frozen=True):
@@ -241,6 +250,10 @@ class Route(Record, frozen=True):
     @property
     def is_called(self) -> bool:
         return self.share > 0 and self.part != 0 and self.reason not in _IDLE
+
+    @property
+    def is_called_despite_loss(self) -> bool:
+        return self.reason is Reason.LOSSY and self.is_called
 
     @property
     def percent(self) -> float | None:

@@ -20,3 +20,4 @@ class ServiceDetails(Record, frozen=True, rename="camel", omit_defaults=True):
     rollouts: tuple[Rollout, ...] = ()  # the running rollout windows, which a new peerd continues
     moved_from: dict[str, str] = {}  # the clusters that have lost calls, each with its `Loss`
     unready: tuple[str, ...] = ()  # while no cluster gets calls: those that have Pods
+    lossy: tuple[str, ...] = ()  # the clusters that get calls over a path that loses packets

@@ -12,12 +12,13 @@ class CallState(StrEnum):
 
     NO_PATH = "no-path"  # ready Pods exist, but calls do not reach them
     NOT_READY = "not-ready"  # Pods exist, but none is ready
+    LOSSY = "lossy"  # calls stay on a path that loses packets, so some are slow or fail
     NO_ENDPOINTS = "no-endpoints"  # no Pod exists, which may be on purpose
     MOVED = "moved"
 
     @property
     def level(self) -> Level:
-        return Level.ERROR if self in {CallState.NO_PATH, CallState.NOT_READY} else Level.WARNING
+        return Level.WARNING if self in {CallState.NO_ENDPOINTS, CallState.MOVED} else Level.ERROR
 
     @property
     def effect(self) -> Effect:

@@ -55,6 +55,8 @@ def _cluster(snapshot: Snapshot) -> Served:
                 state=peer.status.state.value,
                 error=peer.status.last_error,
                 unreachable=snapshot.paths.get(peer.key) is Path.UNREACHABLE,
+                lossy=snapshot.paths.get(peer.key) is Path.LOSSY,
+                quality=snapshot.qualities.get(peer.key),
             )
             for peer in snapshot.peers
         ),

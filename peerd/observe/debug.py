@@ -4,6 +4,8 @@ import datetime as dt
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+import msgspec
+
 from peerd import __version__
 from peerd.identity.holders import Outdated
 from peerd.inventories.keeper import InventoryView
@@ -24,7 +26,7 @@ from peerd.model.mode import RunMode
 from peerd.model.protection import CLOSING_RULES
 from peerd.model.record import Record
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, SHORT_NAMES
-from peerd.model.routing import Affected
+from peerd.model.routing import Affected, PathQuality
 from peerd.model.troubles import Trouble
 from peerd.peering.peers import PeerSnapshot
 from peerd.publish.gateway_conditions import Path
@@ -145,6 +147,7 @@ class Snapshot(Record, frozen=True):
     streams: tuple[StreamView, ...] = ()
     peers: tuple[PeerSnapshot, ...] = ()
     paths: dict[ObjectKey, Path] = {}
+    qualities: dict[ObjectKey, PathQuality] = {}  # only of the paths that are measured
     affected: dict[ObjectKey, Affected] = {}
     troubles: dict[str, Trouble] | None = None  # by `<namespace>/<host>`; None without an API server
     diagnostics: tuple[Diagnostic, ...] = ()
@@ -185,6 +188,7 @@ _ENVOY_TYPES = {CLUSTER: "cluster", LISTENER: "listener", ROUTE: "route", ENDPOI
 _DATA_PLANE = {
     Path.REACHED: "reachable",
     Path.RECOVERING: "reachable",
+    Path.LOSSY: "lossy",
     Path.UNREACHABLE: "unreachable",
     Path.WORKLOADS_UNREACHABLE: "unreachable",
     Path.GATEWAY_NEEDED: "unreachable",
@@ -206,6 +210,7 @@ def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
             "reason": peer.status.last_error,
             "connected": peer.connected,
             "dataPlane": _DATA_PLANE.get(snapshot.paths.get(peer.key, Path.UNKNOWN), "unknown"),
+            "quality": msgspec.to_builtins(snapshot.qualities.get(peer.key)),
             "movedNames": snapshot.affected.get(peer.key, Affected()).moved,
             "failingNames": snapshot.affected.get(peer.key, Affected()).failing,
             "drift": peer.remote.outdated,

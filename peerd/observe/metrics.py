@@ -130,11 +130,17 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
     drains = ((gateway, peer.remote.draining) for gateway, peer in peers)
     yield family("peerd_peer_draining", "The percentage by which the peer is drained.", "gateway", drains)
     answers = (
-        (gateway, path in {Path.REACHED, Path.RECOVERING})
+        (gateway, path in {Path.REACHED, Path.RECOVERING, Path.LOSSY})
         for gateway, peer in peers
         if (path := snapshot.paths.get(peer.key, Path.UNKNOWN)) not in _NOT_MEASURED
     )
     yield family("peerd_peer_data_plane", "1 while the peer's gateway answers.", "gateway", answers)
+    lossy = ((gateway, snapshot.paths.get(peer.key) is Path.LOSSY) for gateway, peer in peers)
+    yield family("peerd_peer_lossy", "1 while the path to the peer's gateway is lossy.", "gateway", lossy)
+    trips = ((str(key), quality.round_trip) for key, quality in snapshot.qualities.items())
+    yield family("peerd_peer_round_trip_seconds", "The round trip to the peer's gateway.", "gateway", trips)
+    losses = ((str(key), quality.loss) for key, quality in snapshot.qualities.items())
+    yield family("peerd_peer_loss_ratio", "The share of round trips that lose a packet.", "gateway", losses)
     affected = {gateway: snapshot.affected.get(peer.key, Affected()) for gateway, peer in peers}.items()
     moved = ((gateway, names.moved) for gateway, names in affected)
     text = "Names whose calls avoid the peer because of a fault."

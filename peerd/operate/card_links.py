@@ -13,7 +13,7 @@ from peerd.model.identity import SpiffeId
 from peerd.model.kube.gateway import Gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
-from peerd.operate.links import Link, problem_of
+from peerd.operate.links import Link
 from peerd.operate.pins import pinned_issuers
 from peerd.operate.trees import annotation, label
 from peerd.publish.link_manifests import link_name
@@ -69,7 +69,7 @@ async def refusal(
         before, new = changes(card, link, own, pin=pin), _of_card(card, pin=pin)
         has_pinned_ca = card.certificates.issuer in await pinned_issuers(cluster, own.namespace, link)
         harmless = {"CA"} if has_pinned_ca or before.get("CA") == _ANY else set()
-        if has_pinned_ca and problem_of(link.tree):
+        if has_pinned_ca and not link.reaches_peer:
             harmless |= {"address", "ports"}  # this repairs the link after its gateway has moved
         if before.keys() - harmless and not allowed:
             listed = ", ".join(f"{name} from {old} to {new[name]}" for name, old in before.items())

@@ -10,6 +10,7 @@ from peerd.model.key_values import sha256
 from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube.gateway import REMOTE_CLASS
 from peerd.model.record import Record
+from peerd.model.routing import LOSSY
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import running_replicas
 from peerd.operate.errors import Attempt
@@ -71,6 +72,15 @@ class Link(Record, frozen=True):
             return sha256(written)
         return written
 
+    @property
+    def is_lossy(self) -> bool:
+        return conditions(self.tree).get(DATA_PLANE, {}).get("reason") == LOSSY
+
+    @property
+    def reaches_peer(self) -> bool:
+        """Whether the link's address and pin are proven right. Lost packets say nothing against them."""
+        return not problem_of(self.tree, (CONNECTED, SUCCEEDED) if self.is_lossy else _CONDITIONS)
+
     def __str__(self) -> str:
         return self.key
 
@@ -129,11 +139,11 @@ async def read_side(cluster: Cluster) -> Side:
     return Side(cluster, overview, links)
 
 
-def problem_of(tree: Tree) -> str:
+def problem_of(tree: Tree, needed: Iterable[str] = _CONDITIONS) -> str:
     """Return why a link does not work yet, according to its conditions. Return "" if the link works."""
     by_type = conditions(tree)
     generation = (tree.get("metadata") or {}).get("generation", 0)
-    for name in ("Accepted", *_CONDITIONS):
+    for name in ("Accepted", *needed):
         condition = by_type.get(name)
         if condition is None:
             if name != "Accepted":  # Accepted may be missing, because in mode `beside` istiod writes it

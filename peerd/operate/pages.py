@@ -14,7 +14,7 @@ import msgspec
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.mirror_secret import MirrorsView
 from peerd.model.record import Record
-from peerd.model.routing import Reason
+from peerd.model.routing import PathQuality, Reason
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, Replica, read_name_rows, read_page
 
@@ -72,6 +72,7 @@ class PeerRow(Part, frozen=True):
     pinned_issuers: tuple[str, ...] = ()
     follows_renewals: bool | None = None
     draining: int = 0
+    quality: PathQuality | None = None  # also None while the path is not measured
 
 
 class Dial(Part, frozen=True):

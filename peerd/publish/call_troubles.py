@@ -5,7 +5,7 @@ from collections.abc import Collection
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.model.federation import FederatedName
 from peerd.model.printable import some
-from peerd.model.routing import FAULT_FIXES, Effect, Reason
+from peerd.model.routing import FAULT_FIXES, LOSS_FIX, Effect, Reason
 from peerd.model.troubles import CallState, Trouble
 
 _SEE_SERVICE = "read the Service's conditions in {cluster}"
@@ -38,7 +38,22 @@ def trouble_of(cluster: str, name: FederatedName) -> Trouble | None:
         return Trouble(
             state, cause, "give that backend a ready Pod in a healthy cluster, or change the route"
         )
+    if name.lossy:
+        return _on_lossy_path(cluster, name)
     return _caused_by(CallState.MOVED, cluster, name, dict(name.losses)) if name.losses else None
+
+
+def _on_lossy_path(cluster: str, name: FederatedName) -> Trouble:
+    first, link = next(iter(name.lossy.items()))
+    causes = some([f"{peer} {Reason.LOSSY.text}" for peer in name.lossy])
+    return Trouble(
+        state=CallState.LOSSY,
+        cause=f"{causes}, and other clusters have too few Pods to take over",
+        fix=f"start more Pods in other clusters, or {LOSS_FIX.format(cluster=first)}",
+        clusters=tuple(name.lossy),
+        gateway=link,
+        called=called_clusters(cluster, name),
+    )
 
 
 def _without_endpoints(cluster: str, name: FederatedName) -> Trouble | None:

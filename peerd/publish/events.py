@@ -254,6 +254,7 @@ TRANSITION_REASONS: dict[tuple[str, str], EventReason] = {
     ("gloo.solo.io/PeerDataPlaneProgrammed", "Reached"): EventReason(NORMAL, "PeerGatewayReached"),
     ("gloo.solo.io/PeerDataPlaneProgrammed", "Unreachable"): EventReason(WARNING, "PeerGatewayUnreachable"),
     ("gloo.solo.io/PeerDataPlaneProgrammed", "GatewayNeeded"): EventReason(WARNING, "PeerGatewayUnreachable"),
+    ("gloo.solo.io/PeerDataPlaneProgrammed", "Lossy"): EventReason(WARNING, "PeerPathIsLossy"),
     ("Accepted", "Self"): EventReason(NORMAL, "PeerIsSelf"),
     ("Accepted", "Invalid"): EventReason(WARNING, "GatewayInvalid"),
     ("Programmed", "AddressNotAssigned"): EventReason(WARNING, "GatewayWithoutAddress"),

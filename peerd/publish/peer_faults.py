@@ -15,7 +15,7 @@ from peerd.limits import FAULT_REWRITES, STATUS_NAMES, hit
 from peerd.model.federation import FederatedName
 from peerd.model.kube.meta import ObjectKey, StatusCondition
 from peerd.model.retry import TokenBucket
-from peerd.model.routing import ClusterRoute, Reason, effect_of
+from peerd.model.routing import LOSSY, ClusterRoute, Reason, effect_of
 from peerd.model.service_details import ServiceDetails
 from peerd.model.troubles import Loss
 from peerd.publish.conditions import PROBLEM, Condition
@@ -36,7 +36,7 @@ LONGEST_SECONDS = 600.0
 """It shows a peer that keeps flapping after this time."""
 
 _FAILING = frozenset({Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE})
-PROBE_FAULTS = _FAILING | {Reason.RECOVERING}
+PROBE_FAULTS = _FAILING | {Reason.RECOVERING, Reason.LOSSY}
 STANDING_BY = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT, Reason.SMALL_SHARE})
 
 
@@ -56,12 +56,12 @@ def without_noise(shown: FederatedName | None, name: FederatedName | None) -> Fe
 
 def _kept(old: ClusterRoute | None, new: ClusterRoute) -> ClusterRoute:
     """Return the *old* route of a peer if the *new* one differs only in what probes say."""
-    if old is None or new.route.reason not in PROBE_FAULTS:
+    if old is None or new.route.reason not in PROBE_FAULTS or new.route.is_called_despite_loss:
         return new
     if new.route.is_called:  # as the last path
         return old if old.route.reason in _FAILING and old.route.part == new.route.part else new
     is_of_ports = old.route.missing_ports or old.route.closed_ports
-    return old if old.route.reason in _FAILING | STANDING_BY and not is_of_ports else new
+    return old if old.route.reason in {*_FAILING, Reason.LOSSY, *STANDING_BY} and not is_of_ports else new
 
 
 def _without_recoveries(routes: Iterable[ClusterRoute]) -> tuple[ClusterRoute, ...]:
@@ -149,9 +149,9 @@ def _by_type(conditions: Iterable[StatusCondition]) -> dict[str, Condition]:
 
 
 def _shows_fault(status: Mapping[str, Condition]) -> bool:
-    """Return whether a fault moves or stops the calls. A drain is none, and neither are lost Pods."""
+    """Return whether a fault moves or fails the calls. A drain is none, and neither are lost Pods."""
     if status[ROUTED].reason != MOVED:
-        return status[ROUTED].reason in {NO_WAY, BACKEND_CUT_OFF}
+        return status[ROUTED].reason in {NO_WAY, BACKEND_CUT_OFF, LOSSY}
     try:
         losses = json.decode(status[DETAILS].message, type=ServiceDetails).moved_from.values()
     except (KeyError, DecodeError):

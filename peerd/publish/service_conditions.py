@@ -23,7 +23,7 @@ from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
 from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.waypoints import ClosedProblem, RefusedProblem
-from peerd.model.routing import REFUSALS, Effect, Reason
+from peerd.model.routing import LOSSY, REFUSALS, Effect, Reason
 from peerd.model.service_details import ServiceDetails
 from peerd.publish.call_troubles import UNREADY
 from peerd.publish.conditions import PROBLEM, Condition, false, problem, true
@@ -49,10 +49,11 @@ SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
 TIMED_BY_REASON = (ROUTED,)
 """`Routed` stays true when calls move, so a new reason counts as a transition too."""
 
-_ROUTED_REASONS = (NO_WAY, "NoEndpoints", MOVED, AS_USUAL, CLOSED)  # the first that any name has is shown
+# The first that any name has is shown.
+_ROUTED_REASONS = (NO_WAY, "NoEndpoints", LOSSY, MOVED, AS_USUAL, CLOSED)
 _WITHOUT_PODS = {"OnlyElsewhere", "NoEndpoints", ReachProblem.PeersLeftOut.reason}  # reasons of Reachable
 _CLOSING = {Reason.CLOSED, Reason.NO_GLOBAL_NAMES}
-_FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
+_FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY, Reason.LOSSY}
 _MARKED = REFUSALS | _CLOSING | _FAULTS
 _DROPPED_BY = {
     NetworkPolicyProblem.NetworkPolicyFailsCalls.code: "NetworkPolicy",
@@ -191,6 +192,7 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         rollouts=max((each.rollouts for each in names), key=len),
         moved_from=dict(name.losses or ()),
         unready=() if name.here or name.called or not name.others else name.unready,
+        lossy=tuple(name.lossy),
     )
     while details.rollouts and len(msgspec.json.encode(details)) > STATUS_MESSAGE_CHARACTERS.value:
         details = msgspec.structs.replace(details, rollouts=details.rollouts[:-1])  # a cut text is no JSON
@@ -277,7 +279,7 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
 
 def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
     """Make `Routed` false while a NetworkPolicy or our own gateway drops calls, or the peer refuses them."""
-    for each in sorted(diagnostics) if routed.status == "True" else ():
+    for each in sorted(diagnostics) if routed.status == "True" or routed.reason == LOSSY else ():
         if reason := "Refused" if RefusedProblem.has(each) else _DROPPED_BY.get(each.code):
             return false(ROUTED, reason, f"{routed.message}; {each.message}")
     return routed
@@ -294,12 +296,17 @@ def _by_routes(name: FederatedName) -> Condition:
 
 
 def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Condition:
-    """Return a true `Routed` with *sentences*, which also says who answers for each backend of a route."""
+    """Return `Routed` with *sentences*, which also says who answers for each backend of a route."""
     backends = name.routes.backends
     answers = (
         f"the backend {to.host} is served by {to.clusters}" + (f" ({to.faults})" if to.faults else "")
         for to in backends
     )
+    if name.lossy:
+        harm = (
+            f"some calls to {some(list(name.lossy))} are slow or fail, but other clusters have too few Pods"
+        )
+        return false(ROUTED, LOSSY, "; ".join([*sentences, *answers, harm]))
     return true(
         ROUTED, MOVED if any(to.faults for to in backends) else reason, "; ".join([*sentences, *answers])
     )
@@ -312,6 +319,8 @@ def _routed_reason(name: FederatedName) -> str:
         if any(to.route.reason is Reason.LEFT_OUT for to in name.unusual):
             return NO_WAY
         return CLOSED if any(each.route.reason in _CLOSING for each in name.unusual) else "NoEndpoints"
+    if name.lossy:
+        return LOSSY
     return MOVED if name.has_moved else AS_USUAL
 
 

@@ -413,3 +413,35 @@ tests:
                 All replicas hold the same data, so they may be killed together. Choose a larger `size` in the chart
                 peerd, or set resources.limits.memory=1536Mi along with the requests.
               runbook_url: docs/platform/sizing.md#peerd
+
+  - name: lasting loss has one alert, even if the path seems cut at times and the peerds lose each other
+    interval: 1m
+    input_series:
+      - {series: 'peerd_ready', values: 1x14}
+      - {series: 'peerd_peer_lossy{instance="a",gateway="mesh/west"}', values: 1 1 1 0 1 1 1 0 1 1 1 0 1 1 1}
+      - {series: 'peerd_peer_lossy{instance="b",gateway="mesh/west"}', values: 0x14}
+      - {series: 'peerd_peer_data_plane{instance="a",gateway="mesh/west"}', values: 1 1 1 0 1 1 1 0 1 1 1 0 1 1 1}
+      - {series: 'peerd_peer_data_plane{instance="b",gateway="mesh/west"}', values: 0x14}
+      - {series: 'peerd_peer_state{instance="a",gateway="mesh/west",state="live"}', values: 1x6 stale}
+      - {series: 'peerd_peer_state{instance="a",gateway="mesh/west",state="stale"}', values: _x7 1x7}
+      - {series: 'peerd_peer_state_since{instance="a",gateway="mesh/west"}', values: 60x14}
+      - {series: 'peerd_name_trouble_since{host="db",state="lossy"}', values: 60x14}
+      - {series: 'peerd_limit_hits_total{limit="measured_paths"}', values: 0+60x14}
+      - {series: 'peerd_limit_hits_total{limit="connection_renewals"}', values: 0+1x14}
+      - {series: 'peerd_peer_lossy{instance="a",gateway="mesh/brief"}', values: 1 1 0x12}
+    promql_expr_test:
+      - expr: count by (alertname, gateway) (max_over_time(ALERTS{alertstate="firing"}[15m]))
+        eval_time: 14m
+        exp_samples: [{labels: '{alertname="PeerdPathLossy",gateway="mesh/west"}', value: 1}]
+    alert_rule_test:
+      - {alertname: PeerdPathLossy, eval_time: 4m, exp_alerts: []}
+      - alertname: PeerdPathLossy
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {gateway: mesh/west, severity: critical}
+            exp_annotations:
+              summary: The path to the peer of Gateway mesh/west loses packets
+              description: >-
+                Calls on it are slow or fail. They leave the peer only if other clusters have enough Pods.
+                `peerd status` shows the loss, and the names whose calls stay.
+              runbook_url: docs/platform/bad-networks.md#lost-packets

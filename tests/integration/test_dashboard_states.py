@@ -15,7 +15,7 @@ from peerd.derive.commit import Commit
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
-from peerd.model.routing import ClusterRoute, Reason, Route
+from peerd.model.routing import ClusterRoute, PathQuality, Reason, Route
 from peerd.observe.page import pages
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
@@ -40,6 +40,7 @@ CODES = {
     PeerState.REFUSED: "PeerRefused",
     Path.UNKNOWN: "PeerGatewayUnknown",
     Path.RECOVERING: "PeerRecovering",
+    Path.LOSSY: "PeerPathIsLossy",
     Path.UNREACHABLE: "PeerFailsProbes",
     Path.WORKLOADS_UNREACHABLE: "PeerPodsSilent",
     Path.GATEWAY_NEEDED: "PeerGatewayNeeded",
@@ -115,6 +116,14 @@ async def test_standalone_shows_each_state_of_a_peer_and_each_path(browser):
     async with Dashboard(RunMode.STANDALONE) as dashboard:
         for pair in dict.fromkeys([*product(PeerState, [Path.REACHED]), *product([PeerState.LIVE], Path)]):
             await check_state(browser, dashboard, *pair)
+
+
+async def test_each_view_shows_the_round_trip_and_the_loss(browser):
+    async with Dashboard() as dashboard:
+        dashboard.change(qualities={WEST: PathQuality(0.031, 0.04)})
+        for query, section in (("", "peers"), (PEER, "link"), (NAME, "call")):
+            text = (await show(browser, dashboard, query)).find(id=section).text
+            assert ("31 ms" in text, "4%" in text) == (True, True), text
 
 
 async def test_each_reason_for_a_clusters_share_is_shown(browser, monkeypatch):

@@ -9,6 +9,7 @@ import pytest
 from tests.support.oracles.prometheus import Recording, board, check_alerts, check_data, check_traffic
 
 GLOBAL = {"solo.io/service-scope": "global"}
+PROBED = ("peerd_peer_data_plane{", "peerd_peer_loss_ratio{")
 
 # The queries of istiod's dashboard that also work with peerd's metrics. The dashboard's other panels show
 # sidecar metrics, or describe istiod's containers, Go runtime and webhooks.
@@ -59,8 +60,8 @@ async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):
 
     def probed():
         lines = [line for page in scrape(east).values() for line in page.splitlines()]
-        values = [line.split()[-1] for line in lines if line.startswith("peerd_peer_data_plane{")]
-        return len(values) == 2 and "NaN" not in values
+        values = [line.split()[-1] for line in lines if line.startswith(PROBED)]
+        return len(values) == 4 and "NaN" not in values
 
     await east.until(probed, 60, "a probe of west's gateway by both replicas")
     recording = Recording()

@@ -64,7 +64,7 @@ def test_status_dashboard_and_check_judge_a_lost_peer_alike(state):
 
 
 @pytest.mark.parametrize(
-    "way", [Way.WORKLOADS_UNREACHABLE, Way.GATEWAY_NEEDED, Way.RECOVERING, Way.UNREACHABLE]
+    "way", [Way.WORKLOADS_UNREACHABLE, Way.GATEWAY_NEEDED, Way.RECOVERING, Way.LOSSY, Way.UNREACHABLE]
 )
 def test_dashboard_and_check_judge_a_fault_that_no_dial_sees_alike(way):
     east, west = cluster("east", "west"), page_facts.peer("west")

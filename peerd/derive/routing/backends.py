@@ -125,11 +125,13 @@ class Backends:
         idle = [] if name.serves_locally else [name.cluster]
         idle += sorted(to.cluster for to in assignment.routes if to.route.reason.is_of_pods)
         moved = (to for to in assignment.routes if to.peer and to.route.effect is not Effect.NONE)
+        lossy = [to for to in assignment.routes if to.route.is_called_despite_loss]
         return BackendStatus(
             host,
             clusters=some([_HERE, *peers] if is_here or not peers else peers, most=STATUS_NAMES.value),
             without_pods=tuple(idle[: STATUS_NAMES.value]),
             faults=_describe({to.cluster: to.route for to in moved}),
+            lossy=tuple(lossy[: STATUS_NAMES.value]),
         )
 
     def _is_from_owner(self, ctx: Context, route: TrafficObject, name: NameFacts) -> bool:

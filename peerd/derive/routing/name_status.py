@@ -74,7 +74,12 @@ class NameStatus:
         # Faults come first, and then parts, so that a long list still shows them.
         unusual = sorted(
             (each for each in routes if each.route.reason is not Reason.SERVING or each.route.part),
-            key=lambda each: (each.route.effect is Effect.NONE, not each.route.part, each.cluster),
+            key=lambda each: (
+                not each.route.is_called_despite_loss,
+                each.route.effect is Effect.NONE,
+                not each.route.part,
+                each.cluster,
+            ),
         )
         offers = self._idle_offers(ctx, service, unusual[: STATUS_NAMES.value])
         unready = [cluster for cluster, offer in offers.items() if offer.pods_unready]

@@ -162,6 +162,12 @@ class CheckProblem(Area):
         "{fix}",
         remedy="repair a cluster that serves them; `peerd check --only data,trust` says what fails",
     )
+    CallsLosePackets = Error[str, str](
+        "some calls to {names} are slow or fail",
+        "{fix}",
+        means="calls stay on a path that loses packets, because the other clusters have too few Pods",
+        remedy="repair the network to that peer, or start more Pods in other clusters",
+    )
     CallsHaveNoReadyPod = Error[str, str](
         "calls to {names} find no ready Pod",
         "{fix}",

@@ -115,7 +115,7 @@ class History:
             return (
                 Verdict(Level.WARNING, "dropped", text) if old.is_called else Verdict(Level.INFO, word, text)
             )
-        return Verdict(_LEVELS[new.effect], word, text)
+        return Verdict(Level.ERROR if new.is_called_despite_loss else _LEVELS[new.effect], word, text)
 
 
 def _add(changes: deque[Change], change: Change) -> None:

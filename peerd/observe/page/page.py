@@ -6,7 +6,7 @@ from itertools import chain
 
 from peerd import __version__
 from peerd.model.diagnostic import Level
-from peerd.model.routing import Effect
+from peerd.model.troubles import CallState
 from peerd.observe.debug import Snapshot
 from peerd.observe.flows import Flow, State, mesh_traffic
 from peerd.observe.mesh import MeshCluster, mesh
@@ -23,6 +23,7 @@ from peerd.observe.traffic import MINUTES, Traffic
 from peerd.peering.core.session import PeerState
 
 _FEW = 3  # with more peers, the links between them and their numbers would cover the picture
+_VERBS = {CallState.LOSSY: "lose packets", CallState.MOVED: "have moved"}
 _OPENINGS = {
     Level.ERROR: "Something is wrong with ",
     Level.WARNING: "It works, but look at ",
@@ -66,11 +67,11 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
 
 def _about_calls(snapshot: Snapshot) -> str:
     """Return the sentences with which the page begins while calls fail or have moved."""
-    effects = Counter(trouble.state.effect for trouble in (snapshot.troubles or {}).values())
+    verbs = Counter(_VERBS.get(trouble.state, "fail") for trouble in (snapshot.troubles or {}).values())
     return "".join(
         f"Calls to {count:,} name{'s' * (count > 1)} {verb}. "
-        for count, verb in ((effects[Effect.FAILING], "fail"), (effects[Effect.MOVED], "have moved"))
-        if count
+        for verb in ("fail", *_VERBS.values())
+        if (count := verbs[verb])
     )
 
 

@@ -23,6 +23,7 @@ def peer_view(facts: Facts, peer: PeerSnapshot, path: PathFacts, choice: Choice)
     if (istiod := verdicts.istiod(snapshot, link)) is not None:
         control.insert(1, ("istiod", join(badges(istiod), reasons((istiod,)))))
         state = verdicts.worst_first(*state, istiod)
+    way = [*_way(peer, path), ("Path of calls", str(snapshot.qualities.get(peer.key, "not measured")))]
     return document(
         snapshot,
         choice,
@@ -31,9 +32,7 @@ def peer_view(facts: Facts, peer: PeerSnapshot, path: PathFacts, choice: Choice)
             max(Level.OK, state[0].level, *(row.level for row in problems.rows)),
             sentence(state[0], problems),
         ),
-        section(
-            "link", "Link", element("div", fact_list(control), fact_list(_way(peer, path)), class_="cluster")
-        ),
+        section("link", "Link", element("div", fact_list(control), fact_list(way), class_="cluster")),
         draw(tables.shared_names(snapshot, facts.names, choice, link), choice),
         draw(tables.refused(peer), choice) if peer.counts.refused else "",
         draw(problems, choice) if own else "",
@@ -47,7 +46,10 @@ def _control_plane(peer: PeerSnapshot, now: float) -> list[tuple[str, Content]]:
         ("Since", age(peer.status.since, now)),
         ("Last heartbeat", age(peer.counts.last_heartbeat, now)),
         ("Control plane at", name(tables.address_of(peer))),
-        ("Round trip", "unknown" if traffic.round_trip is None else f"{1000 * traffic.round_trip:,.0f} ms"),
+        (
+            "Its peerd answers in",
+            "unknown" if traffic.round_trip is None else f"{1000 * traffic.round_trip:,.0f} ms",
+        ),
         ("Received, sent", f"{size(traffic.received_bytes)}, {size(traffic.sent_bytes)}"),
     ]
 

@@ -45,7 +45,7 @@ def peers(snapshot: Snapshot, choice: Choice) -> Table:
         "peers",
         "Peers",
         "peer",
-        ("Cluster", "Since", "Last heartbeat", "Services", "Version"),
+        ("Cluster", "Since", "Last heartbeat", "Round trip", "Loss", "Services", "Version"),
         [
             Row(
                 verdicts.peer(peer, snapshot)[0].level,
@@ -71,12 +71,13 @@ def version_of(peer: PeerSnapshot) -> str:
 
 
 def _peer(snapshot: Snapshot, choice: Choice, peer: PeerSnapshot) -> Shown:
-    now = snapshot.taken_at
+    now, quality = snapshot.taken_at, snapshot.qualities.get(peer.key)
     network = peer.counts.info.network if peer.counts.info is not None else peer.remote.network
     place = f"Gateway {peer.key} at {address_of(peer)}" + (f", network {network}" if network else "")
     cells = (
         age(peer.status.since, now),
         age(peer.counts.last_heartbeat, now),
+        *(quality.texts if quality else ("unknown", "unknown")),
         f"{peer.counts.services:,}",
         name(version_of(peer)),
     )

@@ -253,6 +253,7 @@ _WORDS = {
     CallState.NO_PATH: "not reachable",
     CallState.NOT_READY: "not ready",
     CallState.NO_ENDPOINTS: "not served",
+    CallState.LOSSY: "lossy",
     CallState.MOVED: "moved",
 }
 
@@ -317,6 +318,8 @@ def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Verdict:
         return Verdict(
             level, "not served", some(unused) if unused else "no cluster has a healthy endpoint", advice
         )
+    if lossy := [cluster for cluster in called if cluster.reason is Reason.LOSSY]:
+        return Verdict(CheckProblem.CallsLosePackets.severity, "lossy", some(faults), _fix(lossy))
     if effect is Effect.MOVED or any(cluster.reason is Reason.LEFT_OUT for cluster in clusters):
         word = "moved" if effect is Effect.MOVED else "partly served"
         text = f"{some(faults)}; calls go to {some([each.cluster for each in called])}"

@@ -7,7 +7,7 @@ from peerd.explain.derived import details_of
 from peerd.model.diagnostic import Level
 from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
-from peerd.model.routing import FAULT_FIXES, Effect, Reason
+from peerd.model.routing import FAULT_FIXES, LOSS_FIX, LOSSY, Effect, Reason
 from peerd.model.troubles import CallState
 from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of
@@ -24,6 +24,7 @@ _TOGETHER_SECONDS = 60.0
 _FAILURES = {
     CallState.NO_PATH: CheckProblem.CallsHaveNoPath,
     CallState.NOT_READY: CheckProblem.CallsHaveNoReadyPod,
+    CallState.LOSSY: CheckProblem.CallsLosePackets,
     CallState.NO_ENDPOINTS: CheckProblem.CallsHaveNoEndpoint,
 }
 _FAULTS = {reason.value: reason for reason in FAULT_FIXES}
@@ -88,6 +89,9 @@ def _by_conditions(here: ClusterFacts) -> Iterator[Finding]:
         elif reason in {"NoEndpoints", BACKEND_CUT_OFF}:
             state = CallState.NOT_READY if details_of(tree).unready else CallState.NO_ENDPOINTS
             problem = _FAILURES[state](*about, _SEE_PODS)
+        elif reason == LOSSY:
+            fix = LOSS_FIX.format(cluster=some(details_of(tree).lossy))
+            problem = CheckProblem.CallsLosePackets(*about, fix)
         elif reason == MOVED:
             clusters = some(list(details_of(tree).moved_from)) or "a cluster"
             problem = CheckProblem.CallsAvoidCluster(*about, clusters, _SEE_LINKS)

@@ -17,7 +17,7 @@ from peerd.operate.pages import Dial
 from peerd.operate.trees import conditions
 from peerd.publish.conditions import CONNECTED, DATA_PLANE
 from peerd.publish.gateway_conditions import Path, PathFacts, path_problem
-from peerd.transport.dial import DialStep
+from peerd.transport.dial import Cause, DialStep
 
 _CONDITIONS = {"controlPlane": CONNECTED, "dataPlane": DATA_PLANE}
 _NAMES = {"controlPlane": "control plane", "dataPlane": "gateway"}
@@ -30,7 +30,7 @@ def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
         yield only(Level.INFO, "no other cluster is linked")
         return
     if plane == "dataPlane":
-        answering = {finding.object for finding in findings if finding.level is Level.OK}
+        answering = {finding.object for finding in findings if finding.level in {Level.OK, Level.INFO}}
         findings += filter(
             None, (_past_the_dial(here, link) for link in here.links if link.object in answering)
         )
@@ -40,7 +40,7 @@ def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
 def _past_the_dial(here: ClusterFacts, link: Link) -> Finding | None:
     """Return a fault that only peerd's probes see: a dial ends at the gateway, and knows no past."""
     condition = conditions(link.tree).get(DATA_PLANE) or {}
-    unseen = [Path.WORKLOADS_UNREACHABLE, Path.GATEWAY_NEEDED, Path.RECOVERING]
+    unseen = [Path.WORKLOADS_UNREACHABLE, Path.GATEWAY_NEEDED, Path.RECOVERING, Path.LOSSY]
     if any((probe := replica.probe(link)) and probe.data_plane is None for replica in here.replicas):
         unseen.append(Path.UNREACHABLE)  # on a flat network, nothing was dialled
     for path in unseen:
@@ -70,6 +70,9 @@ def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
     if not failed:
         addresses = ", ".join(dict.fromkeys(each.address for each in tried))
         return Finding(Level.OK, f"{link.peer} answers at {addresses}", link.object, details=details)
+    if link.is_lossy and all(each.cause == Cause.TIMEOUT for each in failed.values()):
+        text = f"a connection to {link.peer} has timed out, as some do on a lossy path"
+        return Finding(Level.INFO, text, link.object, details=details)  # `_past_the_dial` has the error
     every = all(each.failed for each in tried)
     first = next(iter(failed.values()))
     kind = CheckProblem.AllDialsFail if every else CheckProblem.SomeDialsFail

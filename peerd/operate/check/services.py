@@ -16,6 +16,7 @@ from peerd.model.printable import some
 from peerd.model.problems.catalogue import AREAS
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
+from peerd.model.routing import LOSSY
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.check.missing_links import with_missing_links
@@ -104,8 +105,12 @@ def _service(
     by_type, name = conditions(tree), f"Service/{key_of(tree)}"
     for kind, (bad, works) in _CONDITIONS.items():
         condition = by_type.get(kind)
-        # The check `calls` reports NO_WAY. If there is REACHABLE, it says more than ROUTED.
-        if condition is None or condition["reason"] == NO_WAY or (kind == ROUTED and REACHABLE in by_type):
+        # The check `calls` reports NO_WAY and LOSSY. If there is REACHABLE, it says more than ROUTED.
+        if (
+            condition is None
+            or condition["reason"] in {NO_WAY, LOSSY}
+            or (kind == ROUTED and REACHABLE in by_type)
+        ):
             continue
         if condition["status"] != bad and condition["reason"] != WAITING:
             continue

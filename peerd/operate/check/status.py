@@ -26,6 +26,7 @@ from peerd.publish.gateway_conditions import drained_in
 
 _MOST_PEERS, _MOST_PROBLEMS, _MOST_COMMANDS, _VERSION_WIDTH = 8, 5, 3, 30
 _VERSIONS = {"": "unknown", "0.1.0": "before 0.5.0"}  # the first four releases all say 0.1.0
+_COLUMNS = ("PEER", "HEALTH", "LINK", "SERVICES", "VERSION", "RTT", "LOSS")
 _HEALTH = {Level.ERROR: "error", Level.WARNING: "warning", Level.UNKNOWN: "not known"}
 _VERDICTS = {
     0: "The mesh is well",
@@ -158,13 +159,12 @@ def _peers(here: ClusterFacts, mesh: Mesh, section: Section) -> Iterator[str]:
             _written_state(link) if by_conditions else _state(link),
             str(max((row.services for row in link.rows.values()), default="-")),
             _peer_version(link, mesh),
+            *_figures(link),
         )
         for link in links[:_MOST_PEERS]
     ]
     if rows:
-        yield from (
-            f"  {line}" for line in columns([("PEER", "HEALTH", "LINK", "SERVICES", "VERSION"), *rows], 3)
-        )
+        yield from (f"  {line}" for line in columns([_COLUMNS, *rows], 3))
     if rest := links[_MOST_PEERS:]:
         versions = sorted({_peer_version(link, mesh) for link in rest})
         yield f"  and {len(rest)} more, with version {some(versions)}"
@@ -175,6 +175,12 @@ def _drain(link: Link) -> str:
     written = drained_in(conditions(link.tree).get(CONNECTED, {}).get("message", ""))
     percent = max((row.draining for row in link.rows.values()), default=written)
     return {0: "", 100: "drained"}.get(percent, f"drained {percent} %")
+
+
+def _figures(link: Link) -> tuple[str, str]:
+    """Return the round trip and the loss, as the replica with the worst path measures them."""
+    measured = [row.quality for row in link.rows.values() if row.quality]
+    return max(measured, key=lambda path: (path.loss, path.round_trip)).texts if measured else ("-", "-")
 
 
 def _state(link: Link) -> str:

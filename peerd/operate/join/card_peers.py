@@ -10,7 +10,6 @@ from peerd.operate.clusters import access_options
 from peerd.operate.errors import NotDoneError
 from peerd.operate.join import linking, roots
 from peerd.operate.join.site import CardPeer, Plan, Site
-from peerd.operate.links import problem_of
 from peerd.operate.trust import of_card
 
 
@@ -53,7 +52,7 @@ async def plan_link(plan: Plan, site: Site, file: CardPeer) -> bool:
     card, links, own = file.card, await linking.read_links(site), _identity_of_peerd(site)
     for link in card_links.touched_links(card, links):
         changed = card_links.changes(card, link, own, pin=True)
-        if ("address" in changed and problem_of(link.tree)) or (
+        if ("address" in changed and not link.reaches_peer) or (
             changed and file.name in site.options.replace
         ):
             site.peer(file).linked = False

@@ -18,7 +18,7 @@ from peerd.operate.install.running_istio import argument
 from peerd.operate.join import families, values
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.link_moves import finish_move
-from peerd.operate.links import Link, find_links, problem_of, read_side
+from peerd.operate.links import Link, find_links, read_side
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Action, Later, Wait, Write
@@ -81,7 +81,7 @@ async def accepts(site: Site, other: Other, present: Link) -> bool:
         return issuer == record.current
     accepted = set(record.accepted(time.time()))
     if isinstance(other, CardPeer):  # if the link works, then the card is older than the link's CA
-        return issuer in {"", present.pin, record.current} or not problem_of(present.tree)
+        return issuer in {"", present.pin, record.current} or present.reaches_peer
     if other.ca is None:  # one replica may still have a certificate from the former CA
         return await _running_issuer(other) in {"", *accepted}
     lasting = accepted - (record.former.keys() - record.unconfirmed.keys())

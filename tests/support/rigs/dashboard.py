@@ -25,7 +25,7 @@ from tests.support.rigs.explained import store_of
 from tests.support.rigs.routing import ADDRESSES, Mesh, reviews
 
 WEST, NORTH = ObjectKey("istio-system", "west"), ObjectKey("istio-system", "north")
-_HEALTH = {Path.UNREACHABLE: Health.FAILING, Path.RECOVERING: Health.RECOVERING}
+_HEALTH = {Path.UNREACHABLE: Health.FAILING, Path.RECOVERING: Health.RECOVERING, Path.LOSSY: Health.LOSSY}
 _FRESHNESS = {PeerState.STALE: Freshness.STALE, PeerState.EXPIRED: Freshness.EXPIRED}
 
 

@@ -13,6 +13,7 @@ from tests.support.builders.checked_facts import (
     SECONDS_AGO,
     cluster,
     condition,
+    dial,
     from_helm,
     mesh,
     metadata,
@@ -20,6 +21,7 @@ from tests.support.builders.checked_facts import (
     overview,
     peer_row,
     pod,
+    probe,
     replica,
 )
 from tests.support.rigs.newcomer import status_of
@@ -37,9 +39,9 @@ def rows(result):
 def test_a_healthy_mesh_shows_each_peers_version_and_the_next_step():
     result = status_of(east_with(west={"version": "0.5.0"}, north={"version": "0.1.0"}, south={}))
     assert rows(result)[2:5] == [
-        "west ok live 2 0.5.0",
-        "north ok live 2 before 0.5.0",
-        "south ok live 2 unknown",
+        "west ok live 2 0.5.0 - -",
+        "north ok live 2 before 0.5.0 - -",
+        "south ok live 2 unknown - -",
     ]
     assert result.exit_code == 0
     assert "The mesh is well" in result.output
@@ -51,7 +53,28 @@ def test_a_peers_context_tells_the_version_that_our_older_peerd_does_not():
         replica("west", "east", overview=overview("west", version=told)) for told in ("0.1.0", "0.5.0")
     ]
     result = status_of(east_with(west={}), cluster("west", "east", replicas=tuple(replicas)))
-    assert "west ok live 2 before 0.5.0 and 0.5.0" in rows(result)
+    assert "west ok live 2 before 0.5.0 and 0.5.0 - -" in rows(result)
+
+
+def test_a_link_shows_the_figures_of_its_worst_replica():
+    told = {}, {"quality": {"roundTrip": 0.0312, "loss": 0.04}}, {"quality": {"roundTrip": 0.05, "loss": 0}}
+    replicas = tuple(
+        replica("east", "west", name=f"peerd-{n}", peers=[peer_row("istio-system/west", "west", **fields)])
+        for n, fields in enumerate(told)
+    )
+    assert "west ok live 2 unknown 31 ms 4%" in rows(status_of(cluster("east", "west", replicas=replicas)))
+
+
+@pytest.mark.provokes("PeerPathIsLossy")
+@pytest.mark.parametrize("cause", ["", "timeout", "refused"])
+def test_a_lossy_link_is_one_error_with_lucky_and_unlucky_dials_but_hides_no_closed_port(cause):
+    east = cluster("east", "west")
+    east.links[0].tree["status"]["conditions"][-1] = condition(DATA_PLANE, "False", reason="Lossy")
+    dials = [dial("203.0.113.7:15008", cause and "tcp", cause, cause=cause)]
+    east.replicas[0].probes["istio-system/west"] = probe(dials, dials)
+    result, is_loss = status_of(east), cause != "refused"
+    assert result.exit_code == 1
+    assert ("loses packets" in result.output, "not well: 1 error" in result.output) == (is_loss, is_loss)
 
 
 def test_a_large_broken_mesh_fits_one_screen_with_the_worst_first():

@@ -97,6 +97,7 @@ def test_a_peers_path_and_drift_are_shown_and_measured():
     gauge, label = "peerd_peer_data_plane", '{gateway="istio-system/peer-west"}'
     for path, word, value in (
         (Path.REACHED, "reachable", "1.0"),
+        (Path.LOSSY, "lossy", "1.0"),
         (Path.UNREACHABLE, "unreachable", "0.0"),
         (Path.PROBING, "unknown", None),
         (Path.UNKNOWN, "unknown", None),

@@ -85,7 +85,8 @@ def test_a_problem_has_its_reason_and_what_to_do():
 
 def test_a_peer_shows_ages_and_services():
     text = show().find(id="peers").text
-    assert "istio-eastwest/peer-west at 203.0.113.7:15012, network west-net ✓ live 3 days 4 s 12" in text
+    place = "istio-eastwest/peer-west at 203.0.113.7:15012, network west-net"
+    assert f"{place} ✓ live 3 days 4 s unknown unknown 12" in text
 
 
 def test_a_name_shows_healthy_endpoints_of_each_cluster():

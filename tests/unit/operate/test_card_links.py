@@ -90,7 +90,9 @@ def test_a_card_with_the_pinned_ca_moves_only_a_link_that_is_down(meshes):
         assert link_to(meshes, "north") == (north.address, north.issuer)
     conditions = [{"type": each, "status": "True"} for each in (CONNECTED, SUCCEEDED, DATA_PLANE)]
     link = tree_of("gateway.networking.k8s.io/v1", "Gateway", "north") | east.get("Gateway", "north")
-    east.api.put(link | {"status": {"conditions": conditions}})
     north.address = "198.51.100.9"
-    assert "address from 198.51.100.1" in refusal(meshes, LINK + peer(card("north")))
-    assert "nothing to do" in succeed(meshes, ASKING + peer(card("north")))
+    lossy = {"type": DATA_PLANE, "status": "False", "reason": "Lossy", "message": ""}
+    for status in (conditions, [*conditions[:2], lossy]):
+        east.api.put(link | {"status": {"conditions": status}})
+        assert "address from 198.51.100.1" in refusal(meshes, LINK + peer(card("north")))
+        assert "nothing to do" in succeed(meshes, ASKING + peer(card("north")))

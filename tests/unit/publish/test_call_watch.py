@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from peerd.model.federation import BackendStatus, RouteStatus
+from peerd.model.routing import Health
 from peerd.model.troubles import CallState
 from peerd.publish.call_watch import SCALED_DOWN_SECONDS
 from peerd.publish.service_conditions import ROUTED
@@ -28,6 +29,7 @@ EVENTS = {
     "our Pods fail": lambda east: scale(east.mesh, "east", 0),
     "west's Pods go": lambda east: east.remove_pods("west"),
     "west dies": lambda east: east.mesh.probed("west", FAILING),
+    "west is lossy": lambda east: east.mesh.probed("west", Health.LOSSY),
     "west is drained": lambda east: east.drain("west"),
     "west is half drained": lambda east: east.drain("west", 50),
 }
@@ -56,6 +58,24 @@ async def test_all_views_agree_with_the_shares_of_ztunnels_also_after_a_restart(
         assert not writes
         assert (status.exit_code, set(east.trouble.called)) == (0, set(east.mesh.percent()))
         assert east.trouble.since == pytest.approx(before.since, abs=12)
+
+
+@pytest.mark.provokes("CallsLosePackets")
+@pytest.mark.parametrize("service", ["plain", "near", "north is next", "west is first", "west has no weight"])
+async def test_no_view_is_green_while_a_lossy_peer_keeps_calls(service):
+    east = await OnCall(*SERVICES[service]).start()
+    scale(east.mesh, "west", 9)
+    east.mesh.probed("west", Health.LOSSY)
+    is_called, routed = "west" in east.mesh.percent(), await east.routed()
+    assert is_called == (service in {"plain", "west is first"})
+    assert (routed["status"], routed["reason"]) == (("False", "Lossy") if is_called else ("True", "AsUsual"))
+    assert ("Calls to 1 name lose packets" in east.page().text) == is_called
+    for asks_peerd in (True, False):
+        assert (await east.status(asks_peerd=asks_peerd)).output.startswith(
+            "ERROR east: some calls"
+        ) == is_called
+    east.mesh.probed("west", GOOD)
+    assert (east.trouble, (await east.routed())["reason"]) == (None, "AsUsual")
 
 
 async def test_an_autoscalers_steps_are_no_move():

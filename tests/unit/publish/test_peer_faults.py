@@ -16,6 +16,7 @@ from tests.support.rigs.statuses import NAME, WEST, StatusRig
 WELL, STANDBY = Route(), Route(Reason.STANDBY, 0)
 DEAD, SILENT = Route(Reason.UNREACHABLE, 0), Route(Reason.WORKLOADS_UNREACHABLE, 0)
 BACK = Route(Reason.RECOVERING, 0)
+LOSSY, LOSSY_BUT_NEEDED = Route(Reason.LOSSY, 0), Route(Reason.LOSSY)
 LAST_DEAD, LAST_BACK = Route(Reason.UNREACHABLE, last=True), Route(Reason.RECOVERING, last=True)
 
 
@@ -47,8 +48,10 @@ def routed(rig, count):
         (STANDBY, [DEAD, BACK], 0),
         (WELL, [LAST_DEAD, LAST_BACK], 4),
         (WELL, [DEAD, WELL], 4),
+        (WELL, [LOSSY, DEAD, BACK], 2),
+        (STANDBY, [LOSSY, DEAD], 0),
     ],
-    ids=["avoided", "standby", "last path", "needed at once"],
+    ids=["avoided", "standby", "last path", "needed at once", "lossy", "lossy standby"],
 )
 async def test_a_flapping_peer_is_not_written_each_time(usual, flap, writes):
     here = not flap[0].last
@@ -60,14 +63,23 @@ async def test_a_flapping_peer_is_not_written_each_time(usual, flap, writes):
 
 
 @pytest.mark.parametrize(("count", "writes"), [(100, 100), (PROMPT_STATUSES.value + 1, 0)])
-async def test_only_up_to_100_services_follow_a_short_fault(count, writes):
+@pytest.mark.parametrize("fault", [DEAD, LOSSY, LOSSY_BUT_NEEDED])
+async def test_only_up_to_100_services_follow_a_short_fault(count, writes, fault):
     rig = await started(count)
-    route(rig, range(count), DEAD)
+    route(rig, range(count), fault)
     await rig.work(12)
     assert len(rig.api.writes) == writes
     route(rig, range(count), WELL)
     await rig.work(200)
     assert len(rig.api.writes) == 2 * writes
+
+
+async def test_the_last_path_shows_whether_it_is_dead_or_lossy():
+    rig = await started(1, LAST_DEAD, here=False)
+    for state, shown in ((Route(Reason.LOSSY, last=True), "False, Lossy"), (LAST_DEAD, "False, NoWay")):
+        route(rig, [0], state, here=False)
+        await rig.work(10)
+        assert routed(rig, 1) == {shown: 1}
 
 
 async def test_a_lasting_fault_is_written_slowly_and_first_where_no_path_is_left():

@@ -24,6 +24,7 @@ groups:
             peerd_peer_state_since and ignoring (state) peerd_peer_state{state=~"connecting|stale"}
           )
           unless max by (cluster, gateway) (peerd_peer_state{state=~"live|syncing"})
+          unless max by (cluster, gateway) (max_over_time(peerd_peer_lossy[2m])) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -39,6 +40,7 @@ groups:
           max by (cluster, gateway) (peerd_peer_data_plane) == 1
           and max by (cluster, gateway) (peerd_peer_state{state="stale"})
           unless max by (cluster, gateway) (peerd_peer_state{state=~"live|syncing"})
+          unless max by (cluster, gateway) (max_over_time(peerd_peer_lossy[2m])) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -106,6 +108,19 @@ groups:
             For 5 minutes the east-west gateway of the peer of Gateway {{ $labels.gateway }} has not answered on its port
             for requests, while the control planes are connected. Names that this or another cluster serves still work.
           runbook_url: docs/reference/checks.md#data
+
+      # Heavy loss looks like a cut now and then, which must not restart the delay. It can also break the connection
+      # between the peerds, so this alert stands for PeerdPeerDown and PeerdPeerGatewayOutdated.
+      - alert: PeerdPathLossy
+        expr: max by (cluster, gateway) (max_over_time(peerd_peer_lossy[2m])) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The path to the peer of Gateway {{ $labels.gateway }} loses packets
+          description: >-
+            Calls on it are slow or fail. They leave the peer only if other clusters have enough Pods.
+            `peerd status` shows the loss, and the names whose calls stay.
+          runbook_url: docs/platform/bad-networks.md#lost-packets
 
       - alert: PeerdCallsFail
         expr: max by (cluster, gateway) (peerd_peer_failing_names) > 0
@@ -265,7 +280,7 @@ groups:
       - alert: PeerdLimit
         expr: |-
           sum by (cluster, limit) (increase(
-            peerd_limit_hits_total{limit!~"merge_window|slice|new_services_seconds|reweighted_services|unfinished_peer_changes|status_rewrites|prompt_statuses|fault_rewrites|first_status_seconds|kube_writes|object_writes|events|events_per_object|probes|probed_addresses|probed_peers|probed_services|probe_connections|token_reviews_at_once|peer_dials|peer_syncs|peer_probes|peer_changes|peer_round|peer_frame_bytes|snapshot_pause|shared_traffic_pause|handshake_rate|large_request_bytes|caller_request_bytes|first_answer_bytes|response_bytes|status_names|status_message_characters|view_neighbours|changes|change_names"}[5m]
+            peerd_limit_hits_total{limit!~"merge_window|slice|new_services_seconds|reweighted_services|unfinished_peer_changes|status_rewrites|prompt_statuses|fault_rewrites|first_status_seconds|kube_writes|object_writes|events|events_per_object|probes|probed_addresses|measured_paths|connection_renewals|probed_peers|probed_services|probe_connections|token_reviews_at_once|peer_dials|peer_syncs|peer_probes|peer_changes|peer_round|peer_frame_bytes|snapshot_pause|shared_traffic_pause|handshake_rate|large_request_bytes|caller_request_bytes|first_answer_bytes|response_bytes|status_names|status_message_characters|view_neighbours|changes|change_names"}[5m]
           )) > 0
         for: 10m
         labels: {severity: warning}
