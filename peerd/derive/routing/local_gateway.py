@@ -68,8 +68,8 @@ class LocalGateway:
         """Yield the tables of problems about calls that fail at our gateway."""
 
         def failures(ctx: Context, key: str, request: MixingRequest) -> dict[str, Diagnostic]:
-            fault = ctx.get(self._fault, ONLY)
-            if not (fault and fault.fails_calls and request.needs_gateway) or ctx.get(self.obstacles, key):
+            fault, obstacle = ctx.get(self._fault, ONLY), ctx.get(self.obstacles, key)
+            if not (fault and fault.fails_calls and request.needs_gateway) or obstacle:
                 return {}
             calls, host = ctx.get(assignments, key), key.partition("/")[2]
             if calls is None or not any(to.weight and not to.is_direct for to in calls.peers):
