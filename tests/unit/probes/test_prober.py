@@ -256,4 +256,5 @@ async def test_a_gateway_that_gets_slow_while_another_waits_skips_its_own_wait_o
         await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE)
         rig.delay = lambda: 0.01
         waits.append(await rig.seconds_until(lambda: rig.path is Path.REACHED))
-    assert waits[0] < 5 < 15 < waits[1]
+    assert waits[0] < 5
+    assert waits[1] > 15
