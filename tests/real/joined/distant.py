@@ -74,8 +74,7 @@ class Distant:
 
         def is_steady():
             latest = self.by_way(time.monotonic() - 10).values()
-            is_reached = all(calls.answered_by(self.team.west) for calls in self.by_way(began).values())
-            return is_reached and all(calls and not calls.failed() for calls in latest)
+            return all(self.answers_of_west(began)) and all(calls and not calls.failed() for calls in latest)
 
         time.sleep(10)
         try:
@@ -90,6 +89,14 @@ class Distant:
             for cluster, caller in self._callers.items()
             for title, way in self._ways.items()
         }
+
+    def answers_of_west(self, start):
+        """Return them for each way that must reach west. The hop may lead an Envoy's connections to east."""
+        by_chance = tuple(f"{self.team.north} {EQUAL} {caller}" for caller in ("ingress", "waypoint"))
+        found = self.by_way(start).items()
+        return [
+            calls.answered_by(self.team.west) for title, calls in found if not title.startswith(by_chance)
+        ]
 
     def calls(self, start):
         return {cluster: caller.calls(start) for cluster, caller in self._callers.items()}

@@ -70,16 +70,14 @@ def test_calls_leave_a_lossy_path_once_and_return(distant, loss):
     with LOSSES[loss](west, seconds=LASTING + 60) as fault:
         time.sleep(LASTING)
         reasons, reactions = distant.reasons(), distant.reactions(fault.began)
-
-    def answers(start):
-        return [calls.answered_by(west) for calls in distant.by_way(start).values()]
-
+    answers = distant.answers_of_west
     until(lambda: all(answers(fault.repaired)), "west answers in each way again", pause=3)
     back = [calls[0].began - fault.repaired for calls in answers(fault.repaired)]
     failed = distant.failed_since(fault.began)
     print(f"\nback after {min(back):.0f} to {max(back):.0f} s", *reactions, sep="\n")
     assert not failed.between(fault.complete + LEFT_WITHIN)
-    assert not any(calls.between(0, fault.repaired + 55) for calls in answers(fault.complete + LEFT_WITHIN))
+    for calls in distant.calls(fault.complete + LEFT_WITHIN).values():
+        assert not calls.between(0, fault.repaired + 55).answered_by(west)
     assert not [line for line in reactions if re.search("recovering|good", line)], "calls returned meanwhile"
     assert reasons == ["Lossy", "Lossy"]
     assert max(back) <= BACK_WITHIN
