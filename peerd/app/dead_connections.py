@@ -18,13 +18,14 @@ from peerd.model.clock import Clock
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.retry import TokenBucket
-from peerd.model.routing import OWN_GATEWAY
+from peerd.model.routing import OWN_GATEWAY, Reason
 from peerd.peering.core.connection_renewals import RenewalCounts
 
 log = structlog.get_logger("peerd.probe")
 
 _INTERVAL = 0.25  # seconds
 _REMOVED_SECONDS = 5.0  # istiod may never tell Envoys of a shorter removal, so their connections would stay
+_REPLICAS_APART = 8.0  # seconds between the verdicts of two replicas that a path is lossy
 _LIMIT_SECONDS = 600.0  # the period of CONNECTION_RENEWALS
 _SAME_SILENCE = 3.0  # seconds; the addresses of one gateway report one silence up to this much apart
 
@@ -70,6 +71,7 @@ class DeadConnections:
             else:
                 self._removed_at.pop(key, None)
                 self._pools.setdefault(key, _Pool(gateway, now)).gateway = gateway
+        self._follow_hop(commit, now)
         for pod, is_stopping in commit.gateway_replicas:
             if is_stopping is None and pod not in self._stopping:
                 self._wanted[OWN_GATEWAY] = now
@@ -77,6 +79,17 @@ class DeadConnections:
         if any(is_stopping for _, is_stopping in commit.gateway_replicas):
             # This has no limit, because a Pod stops only once, and its drain does not wait.
             self._renew(OWN_GATEWAY, inf, "a replica of our gateway stops")
+
+    def _follow_hop(self, commit: Commit, now: float) -> None:
+        """Renew connections through the local hop once more, after their hostname has left a lossy peer.
+
+        The hop may follow a slower replica than istiod does. It then leads new connections to that peer
+        again, and they are not dead enough to end.
+        """
+        lossy = ((key, to.route) for (key, _), to in commit.routes if to and to.route.reason is Reason.LOSSY)
+        if left := {key for key, route in lossy if not route.share}:
+            pools = (key for key, to in self._pools.items() if key[0] in left and to.gateway == OWN_GATEWAY)
+            self._counts.begin(((key, _REPLICAS_APART) for key in pools), now)
 
     def note_silence(self, link: ObjectKey, time: float) -> None:
         """Record that connections to a peer's gateway were silent at *time*, and that new ones work."""

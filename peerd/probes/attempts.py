@@ -13,7 +13,6 @@ from peerd.model.retry import TokenBucket
 from peerd.model.routing import ProbedService
 from peerd.peering.targets import Resolve
 from peerd.probes.base import Probe, ProbeError, identity_problem
-from peerd.probes.checks import NO_ANSWER
 from peerd.probes.handshakes import find_failure
 from peerd.probes.pace import check
 from peerd.probes.services import Group, Target
@@ -50,7 +49,7 @@ class WorkloadCheck:
         self._made = 0
         self._arrived = 0  # the attempts that no fault of the gateway has stopped
         self._sent_away = 0  # those whose connection the gateway has refused or ended
-        self._failure = NO_ANSWER
+        self._failure = "no answer"
 
     @property
     def is_conclusive(self) -> bool:

@@ -3,6 +3,9 @@
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
+TUNNEL_REFUSED = "the gateway answers with status"
+"""Begins the one failure of a workload's probe that lost packets cannot cause."""
+
 
 class ProbeError(Exception):
     """There was no answer, or one end has refused the other. The error message gives the reason."""

@@ -13,7 +13,7 @@ from peerd.limits import MEASURED_PATHS
 from peerd.model.clock import Clock
 from peerd.model.routing import Health, PathQuality
 from peerd.probes.base import SynCount
-from peerd.probes.checks import NO_ANSWER, STALLED, Checks
+from peerd.probes.checks import STALLED, Checks
 from peerd.probes.pace import Rate
 
 CLEAN_SECONDS = 60.0
@@ -110,11 +110,12 @@ class GatewayChecks(Checks):
         loss = self.loss
         if self.failure and not failure:
             loss.wanted.set()
-        if loss.is_losing and (failure == NO_ANSWER or self.health in {Health.FAILING, Health.RECOVERING}):
+        if loss.is_losing and (failure or self.health in {Health.FAILING, Health.RECOVERING}):
             loss.mark_lossy(now)
         answered_at = self.answered_at
         answered_lately = self.answers and answered_at is not None and now - answered_at < _EXCUSED_SECONDS
-        is_excused = failure == NO_ANSWER and loss.is_losing and answered_lately
+        # A gateway or our hop also hangs up on a handshake that lost packets have delayed.
+        is_excused = bool(failure) and loss.is_losing and answered_lately
         self.note("" if is_excused else failure, now, is_pooled=True, is_lossy=loss.is_lossy(now))
         if is_excused:
             self.answered_at = answered_at

@@ -14,7 +14,7 @@ from cryptography import x509
 from h2.exceptions import H2Error
 
 from peerd.limits import PROBE_FRAMES, hit
-from peerd.probes.base import GatewayError, ProbeError, identity_problem
+from peerd.probes.base import TUNNEL_REFUSED, GatewayError, ProbeError, identity_problem
 from peerd.transport.dial import OURS_NOT_VALID, DialError, connect, greet, start_tls
 from peerd.transport.http2_frames import MAX_PAYLOAD
 from peerd.transport.pipes import HboneError, Pipe, TlsPipe
@@ -109,7 +109,7 @@ class Connection:
             await tls.close()
         except RefusedError as error:
             has_answered = True
-            raise ProbeError(f"the gateway answers with status {error.status!s:.3}") from None
+            raise ProbeError(f"{TUNNEL_REFUSED} {error.status!s:.3}") from None
         except (DialError, HboneError, H2Error, OSError) as error:
             is_of_gateway = self._http.leaving or isinstance(error, (H2Error, OSError))
             raise (GatewayError if is_of_gateway else ProbeError)(str(error)[:_LONGEST_REASON]) from None

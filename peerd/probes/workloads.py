@@ -21,8 +21,8 @@ from peerd.model.retry import TokenBucket
 from peerd.model.routing import Health, ProbedService
 from peerd.peering.targets import Resolve
 from peerd.probes.attempts import Dialling, WorkloadCheck
-from peerd.probes.base import Probe
-from peerd.probes.checks import NO_ANSWER, Checks
+from peerd.probes.base import TUNNEL_REFUSED, Probe
+from peerd.probes.checks import Checks
 from peerd.probes.pace import DirectChecks, Rate, Tasks
 from peerd.probes.results import LinkResults
 from peerd.probes.services import NEW_SECONDS, FairQueue, Group, Target
@@ -286,7 +286,8 @@ class WorkloadProber:
         self._enqueue(group, target)
 
     def _record(self, group: Group, checks: Checks, failure: str, event: str, **what: str) -> None:
-        if failure == NO_ANSWER and not group.kind.is_direct and self._results(group.link).loses_packets:
+        may_be_loss = failure and not failure.startswith(TUNNEL_REFUSED) and not group.kind.is_direct
+        if may_be_loss and self._results(group.link).loses_packets:
             return
         before = checks.health
         # The first cause stays, so that status is not written again for each Pod that fails in another way.

@@ -119,12 +119,12 @@ class Distant:
         links = (cluster.link_to(self.team.west) for cluster in self._callers)
         return [conditions(link)["gloo.solo.io/PeerDataPlaneProgrammed"]["reason"] for link in links]
 
-    def reactions(self, start):
-        """Return what any peerd has logged about changes of health and renewals."""
+    def reactions(self, start, clusters=()):
+        """Return what the peerds of some or all clusters have logged about changes of health and renewals."""
         since = f"--since={int(time.monotonic() - start) + 1}s"
         return [
             f"{cluster}: {line}"
-            for cluster in self.team.clusters
+            for cluster in clusters or self.team.clusters
             for pod in cluster.pods(cluster.peerd())
             for line in cluster.kubectl("logs", pod["metadata"]["name"], since, namespace=SYSTEM).splitlines()
             if any(event in line for event in ("gateway_probed", "service_probed", "connections_renewed"))

@@ -69,7 +69,7 @@ def test_calls_leave_a_lossy_path_once_and_return(distant, loss):
     distant.send(ways(EQUAL))
     with LOSSES[loss](west, seconds=LASTING + 60) as fault:
         time.sleep(LASTING)
-        reasons, reactions = distant.reasons(), distant.reactions(fault.began)
+        reasons, reactions = distant.reasons(), distant.reactions(fault.began, distant.team.callers)
     answers = distant.answers_of_west
     until(lambda: all(answers(fault.repaired)), "west answers in each way again", pause=3)
     back = [calls[0].began - fault.repaired for calls in answers(fault.repaired)]
@@ -78,7 +78,9 @@ def test_calls_leave_a_lossy_path_once_and_return(distant, loss):
     assert not failed.between(fault.complete + LEFT_WITHIN)
     for calls in distant.calls(fault.complete + LEFT_WITHIN).values():
         assert not calls.between(0, fault.repaired + 55).answered_by(west)
-    assert not [line for line in reactions if re.search("recovering|good", line)], "calls returned meanwhile"
+    assert not [line for line in reactions if re.search(":15008.*(recovering|good)", line)], (
+        "calls returned meanwhile"
+    )
     assert reasons == ["Lossy", "Lossy"]
     assert max(back) <= BACK_WITHIN
 

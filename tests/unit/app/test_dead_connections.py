@@ -8,7 +8,7 @@ from peerd.app.dead_connections import DeadConnections
 from peerd.derive.commit import Commit
 from peerd.limits import CONNECTION_RENEWALS
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.routing import OWN_GATEWAY
+from peerd.model.routing import OWN_GATEWAY, ClusterRoute, Reason, Route
 
 WEST, NORTH = (ObjectKey("istio-system", name) for name in ("west", "north"))
 REVIEWS, CART, SUBSET = ("reviews", "west"), ("cart", "west"), ("reviews 0", "west")
@@ -97,3 +97,12 @@ def test_one_peers_silences_use_up_only_its_own_limit():
     assert sum(key == CART for _, key, _ in rig.steps) < 4 * 3 * CONNECTION_RENEWALS.value
     rig.renewer.note_silence(NORTH, rig.now)
     assert ("reviews", "north") in rig.renewed_within(10)
+
+
+@pytest.mark.parametrize(("share", "renewed"), [(0, {("reviews", "north")}), (1, set())])
+def test_connections_through_the_hop_are_renewed_when_all_replicas_have_left_a_lossy_peer(share, renewed):
+    rig = Rig({("reviews", "north"): OWN_GATEWAY, CART: OWN_GATEWAY, ("reviews", "south"): "south"})
+    rig.commit(routes={("reviews", str(WEST)): ClusterRoute("west", str(WEST), Route(Reason.LOSSY, share))})
+    rig.wait(5)
+    assert not rig.steps
+    assert rig.renewed_within(15) == renewed

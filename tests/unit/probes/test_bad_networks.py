@@ -137,7 +137,7 @@ async def test_a_load_balancer_that_is_a_few_seconds_late_at_each_step_of_a_roll
     assert not rig.moves
 
 
-@pytest.mark.parametrize(("fault", "within"), [(VANISH, 8), (REFUSE, 15), ("hangs", 70)])
+@pytest.mark.parametrize(("fault", "within"), [(VANISH, 8), (REFUSE, 40), ("hangs", 70)])
 @on_bad_network
 async def test_a_lossy_path_can_still_die(rig, fault, within):
     await rig.watch(path())
@@ -148,6 +148,17 @@ async def test_a_lossy_path_can_still_die(rig, fault, within):
     else:
         rig.answers[A] = fault
     assert await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE) < within
+
+
+@on_bad_network
+async def test_a_gateway_that_hangs_up_on_delayed_handshakes_stays_lossy(rig):
+    await rig.watch(path())
+    rig.add_services("shop/reviews")
+    rig.loss = 0.2
+    await rig.seconds_until(lambda: rig.path is Path.LOSSY)
+    rig.answers[A] = "Connection reset by peer"
+    await asyncio.sleep(20)
+    assert rig.path is Path.LOSSY
 
 
 @on_bad_network
