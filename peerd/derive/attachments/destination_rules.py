@@ -4,7 +4,7 @@ The first namespace with a rule decides: the Envoy's, the service's, then the ro
 most exact host counts. Rules for that host add up their subsets, and the oldest `trafficPolicy` wins.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -62,15 +62,28 @@ class DestinationRules:
         return list(dict.fromkeys(rule for rule in applied if rule.key in rules))
 
 
-def policies_for(rules: Sequence[TrafficObject], subset: str, port: int) -> list[TrafficPolicy]:
-    """Return the policy for a subset and port by the *rules* of one caller, and those of selected Envoys."""
-    found = []
+def policies_for(
+    rules: Sequence[TrafficObject], subsets: Sequence[str], ports: Sequence[int]
+) -> Iterator[TrafficPolicy]:
+    """Yield the policy of each subset and port by one caller's *rules*, then those of selected Envoys."""
     common = [rule for rule in rules if not rule.selects_callers]
     for group in (common, *([rule] for rule in rules if rule.selects_callers)):
-        listed = {(to.subset, to.port): to for rule in reversed(group) for to in rule.policies}
-        matching = (listed.get((name, number)) for name in (subset, "") for number in (port, 0))
-        found.append(replace(next(filter(None, matching), TrafficPolicy()), subset=subset))
-    return found
+        written = {(to.subset, to.port): to for rule in reversed(group) for to in reversed(rule.policies)}
+        yield from (_policy(written, subset, port) for subset in subsets for port in ports)
+
+
+def _policy(written: Mapping[tuple[str, int], TrafficPolicy], subset: str, port: int) -> TrafficPolicy:
+    """Let a port's settings replace all others, and a subset's replace those of the rule one by one."""
+    if of_port := written.get((subset, port)):
+        return of_port
+    common = written.get(("", port)) or written.get(("", 0)) or TrafficPolicy()
+    own = written.get((subset, 0), common)
+    return replace(
+        own if own.has_balancer else common,
+        rule=own.rule,
+        subset=subset,
+        detects_outliers=own.detects_outliers or common.detects_outliers,
+    )
 
 
 def _is_exported(rule: TrafficObject, *namespaces: str) -> bool:

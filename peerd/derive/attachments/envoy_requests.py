@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from functools import cache
 
 from msgspec.structs import replace
 
@@ -39,7 +40,7 @@ def envoy_requests(
     *rules_of* returns the DestinationRules of the Envoys in a namespace.
     """
     waypoints, usual = [each.namespace for each in info.waypoints], Counter[str]()
-    uses = [(namespace, "", 1) for namespace in waypoints if _has_default_route(info, own)]
+    uses = [(waypoints, [("", 1)])] if waypoints and _has_default_route(info, own) else []
     for route in sorted(leading, key=lambda route: route not in own):
         callers = list(waypoints) if route in own and waypoints else []
         if not callers and (route.targets or route.root_targets):
@@ -48,22 +49,21 @@ def envoy_requests(
             # The Pods of an Istio Gateway need not run in its namespace.
             is_istios = gateway.startswith(f"{ISTIO_GATEWAY.name}/")
             callers += [gateway.split("/")[-2], *([config.root_namespace] if is_istios else [])]
-        uses += [(by, to.subset, to.weight) for by in callers for to in route.backends if to.host == host]
+        if callers and (backends := [(to.subset, to.weight) for to in route.backends if to.host == host]):
+            uses.append((callers, backends))
     rules = [rule for _, rule in in_order(own) if any(to.host == host for to in rule.backends)]
     widest = next((rule for rule in rules if not rule.matches), rules[-1] if rules else None)
     for to in widest.backends if widest else ():
         usual[to.subset] += to.weight if to.host == host else 0
-    asked = dict.fromkeys((by, subset) for by, subset, _ in uses or [(info.object.namespace, "", 0)])
-    applied = {by: rules_of(by) for by in dict.fromkeys(by for by, _ in asked)}
-    of_mesh = locality_rule(config.locality_lb_setting, is_of_mesh=True)
-    policies = (
-        replace(policy, locality=policy.locality or of_mesh)
-        for by, subset in asked
-        for port in info.service.ports
-        for policy in policies_for(applied[by], subset, port.service_port)
-    )
+    of_mesh, rules_of = locality_rule(config.locality_lb_setting, is_of_mesh=True), cache(rules_of)
+    ports, policies = [port.service_port for port in info.service.ports], list[TrafficPolicy]()
+    for callers, backends in uses or [([info.object.namespace], [("", 0)])]:
+        # Most callers have the same rules.
+        for applied in {tuple(to.key for to in each): each for each in map(rules_of, callers)}.values():
+            found = policies_for(applied, [*dict(backends)], ports)
+            policies += (replace(policy, locality=policy.locality or of_mesh) for policy in found)
     return EnvoyRequests(
-        tuple(dict.fromkeys(subset for _, subset, weight in uses if weight)),
+        tuple(dict.fromkeys(subset for _, backends in uses for subset, weight in backends if weight)),
         tuple(dict.fromkeys(policies)),
         tuple((+usual).items()) if own else (("", 1),),
     )

@@ -7,9 +7,9 @@ import msgspec
 
 from peerd.derive.attachments.traffic_policies import (
     TrafficPolicy,
-    effective_policies,
     locality_setting,
     read_policy,
+    written_policies,
 )
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, hostname
 from peerd.derive.policy.normal_forms import hash_of
@@ -217,15 +217,15 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
 
 def with_settings(rule: TrafficObject, spec: _Tree) -> TrafficObject:
     """Return a DestinationRule with the subsets and policies in *spec*."""
-    subsets, effective = spec.get("subsets", ()), list(effective_policies(spec))
+    subsets, written = spec.get("subsets", ()), list(written_policies(spec))
     by_place = {
         subset.get("name", ""): Area(*(labels.get(label, "") for label in _PLACES))
         for subset in subsets
         if (labels := subset.get("labels", {})).keys() <= set(_PLACES)
     }
-    policies = tuple(read_policy(str(rule), *each) for each in effective)
-    of_service = [policy for subset, _, policy in effective if not subset]
-    settings = [setting for _, _, policy in effective if (setting := locality_setting(policy))]
+    policies = tuple(read_policy(str(rule), *each) for each in written)
+    of_service = [policy for subset, _, policy in written if not subset]
+    settings = [setting for _, _, policy in written if (setting := locality_setting(policy))]
     leaves = any(to.detects_outliers or to.locality for to in policies if not to.subset)
     by_zone = any("zoneAwareLbSetting" in each.get("loadBalancer", ()) for each in of_service)
     is_sticky = any(to.is_sticky for to in policies if not to.subset or to.subset in by_place)

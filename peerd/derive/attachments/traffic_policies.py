@@ -1,4 +1,4 @@
-"""Reads which `trafficPolicy` of a DestinationRule applies to each subset and port, as istiod does."""
+"""Reads each `trafficPolicy` of a DestinationRule. destination_rules.py says which of them applies."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -50,6 +50,7 @@ class TrafficPolicy(Record, frozen=True):
     detects_outliers: bool = False
     is_sticky: bool = False
     locality: LocalityRule | None = None  # None: the traffic distribution decides, or else the mesh
+    has_balancer: bool = False  # it sets `loadBalancer`, which has the two fields before
 
     @property
     def prefers_own_zone(self) -> bool:
@@ -64,27 +65,13 @@ class TrafficPolicy(Record, frozen=True):
         return self.prefers_own_zone and {*first} <= {keys.NETWORK, keys.CLUSTER, keys.REGION}
 
 
-def effective_policies(spec: _Tree) -> Iterator[tuple[str, int, _Tree]]:
-    """Yield each subset and port of a DestinationRule with its settings. The whole Service is the subset "".
-
-    A subset replaces single settings of the rule. The settings of a port replace all others.
-    """
-    common = _by_port(spec)
-    yield from (("", port, policy) for port, policy in common.items())
-    for subset in spec.get("subsets", ()):
-        if subset.get("trafficPolicy"):
-            own = _by_port(subset)
-            usual = own.pop(0)
-            merged = {port: {**policy, **usual} for port, policy in common.items()} | own
-            yield from ((subset.get("name", ""), port, policy) for port, policy in merged.items())
-
-
-def _by_port(owner: _Tree) -> dict[int, _Tree]:
-    policy = owner.get("trafficPolicy", {})
-    found = {0: policy}
-    for each in policy.get("portLevelSettings", ()):
-        found.setdefault(each.get("port", {}).get("number", 0), each)
-    return found
+def written_policies(spec: _Tree) -> Iterator[tuple[str, int, _Tree]]:
+    """Yield each subset and port that has settings. The empty subset stands for the whole Service."""
+    for subset, owner in (("", spec), *((to.get("name", ""), to) for to in spec.get("subsets", ()))):
+        if policy := owner.get("trafficPolicy"):
+            yield subset, 0, policy
+            for each in policy.get("portLevelSettings", ()):
+                yield subset, each.get("port", {}).get("number", 0), each
 
 
 def locality_setting(policy: _Tree) -> LocalityLbSetting | None:
@@ -95,4 +82,6 @@ def locality_setting(policy: _Tree) -> LocalityLbSetting | None:
 def read_policy(rule: str, subset: str, port: int, policy: _Tree) -> TrafficPolicy:
     setting, hashes = locality_setting(policy), "consistentHash" in policy.get("loadBalancer", ())
     locality = None if setting is None else locality_rule(setting)
-    return TrafficPolicy(rule, subset, port, "outlierDetection" in policy, hashes, locality)
+    return TrafficPolicy(
+        rule, subset, port, "outlierDetection" in policy, hashes, locality, "loadBalancer" in policy
+    )

@@ -74,7 +74,10 @@ class StandbyLoad:
             return ""
         usual = locality_rule(self._given.mesh.of(ctx).config.locality_lb_setting)
         others = (rule for rule in name.traffic_rules if rule not in name.attached_rules)
-        for policy in (*name.requests.policies, *(to for rule in others for to in rule.policies)):
+        for policy in (
+            *name.requests.policies,
+            *(to for rule in others for to in rule.policies if not to.subset),
+        ):
             if replace(policy, locality=policy.locality or usual).prefers_own_zone:
                 return f"the outlier detection of {policy.rule} makes Envoys prefer their zone"
         return ""
