@@ -63,6 +63,7 @@ class BaseWorld(Users):
                 self.fail(error)
 
         self._tasks.append(asyncio.ensure_future(guarded()))
+        return self._tasks[-1]
 
     def note(self, where, what):
         self.history.note(where, what)

@@ -18,6 +18,9 @@ _CONNECT_SECONDS = 10.0  # seconds after which an unanswered connection attempt 
 _PROBE_SECONDS = 5.0  # the same for a probe
 _SYN_SECONDS = 127.0  # until Linux gives up connecting. A knock has no timeout of its own
 _FLIGHTS = (1, 1, 1, 3)  # packets of SYN, SYN-ACK, ClientHello and the server's answer
+_CLEAN = 0.0025, 0.0  # the usual delay and loss
+_HEAVY_LOSS = 0.1
+_RESEND_SECONDS = 0.2  # on an open connection, beside the round trip
 GATEWAYS = tuple(
     f"spiffe://cluster.local/ns/istio-system/sa/{account}" for account in ("eastwest", "west-istio-remote")
 )
@@ -43,6 +46,9 @@ class Fabric:
         self.blocked = {}  # by cluster: whether packets to its port 15008 "vanish", or it "refuse"s them
         self.unreached = set()  # pairs of a cluster and a Service whose Pods its gateway cannot reach
         self.lossy = {}  # by cluster: the one-way delay and the share of lost packets, for port 15008
+        self.halved = set()  # clusters to whose port 15008 half of all connections get no packet through
+        self.forgotten = Counter()  # by cluster: how often its firewall has forgotten all open connections
+        self.deaths = []  # pairs of a cluster, and a time at which connections of Envoys to its gateway died
         self.queued = Counter()  # by cluster: the seconds by which overload delays a handshake there
         self.blind = set()  # hosts whose packets to any port 15008 vanish
         self.connections = {}
@@ -78,9 +84,16 @@ class Fabric:
             return "vanish"
         return self.blocked.get(there, "") if there else "refuse"
 
+    def is_lossy(self, cluster):
+        """Return whether so many packets to a cluster are lost that calls fail."""
+        return cluster in self.halved or self.lossy.get(cluster, _CLEAN)[1] >= _HEAVY_LOSS
+
     def handshake_seconds(self, address, flights=_FLIGHTS):
         """As in TCP, a lost packet is sent again after a second, and the wait doubles each time."""
-        delay, loss = self.lossy.get(self.cluster_at(address), (0.0025, 0.0))
+        cluster = self.cluster_at(address)
+        if cluster in self.halved and self.random.random() < 0.5:
+            return _SYN_SECONDS
+        delay, loss = self.lossy.get(cluster, _CLEAN)
         seconds = delay * len(flights)
         for packets in flights if loss else ():
             wait = 1.0
@@ -155,9 +168,14 @@ class Host:
         await asyncio.sleep(_SYN_SECONDS if is_lost else self.fabric.handshake_seconds(ip, _FLIGHTS[:2]))
 
     async def count_syns(self, ip, _port, connections):
-        is_lost = self.fabric.fault(self.name, ip) == "vanish"
+        """A refusal is an answer too, but it has no round trip. Overload delays no kernel."""
+        fault = self.fabric.fault(self.name, ip)
+        times = (self.fabric.handshake_seconds(ip, _FLIGHTS[:2]) for _ in range(connections))
+        answered = [] if fault == "vanish" else [seconds for seconds in times if seconds < 1]
         await asyncio.sleep(1)
-        return SynCount(connections, connections * is_lost, None)
+        return SynCount(
+            connections, connections - len(answered), None if fault else min(answered, default=None)
+        )
 
     async def enter(self, ip, port, _identity, *, new):
         connection = GatewayConnection(self, ip, port, is_new=new)
@@ -174,6 +192,9 @@ class GatewayConnection:
 
     def __init__(self, host, ip, port, *, is_new):
         self._host, self._ip, self._port, self.is_new = host, ip, port, is_new
+        self._cluster = cluster = host.fabric.cluster_at(ip)
+        self._forgotten = host.fabric.forgotten[cluster]
+        self._has_bad_route = False if cluster in host.fabric.halved else None  # None: not drawn yet
 
     async def reach_gateway(self):
         try:
@@ -182,12 +203,27 @@ class GatewayConnection:
             raise GatewayError(str(error)) from None
 
     async def ping(self):
-        while (fault := self._host.fabric.fault(self._host.name, self._ip)) == "vanish":  # noqa: ASYNC110
-            await asyncio.sleep(1)
+        """TCP sends a lost ping again, and doubles its wait each time."""
+        fabric = self._host.fabric
+        wait = _RESEND_SECONDS + 2 * fabric.lossy.get(self._cluster, _CLEAN)[0]
+        while (fault := fabric.fault(self._host.name, self._ip)) == "vanish" or self._loses_round_trip():
+            await asyncio.sleep(wait)
+            wait *= 2
         return not fault
 
+    def _loses_round_trip(self):
+        fabric, cluster = self._host.fabric, self._cluster
+        if fabric.forgotten[cluster] != self._forgotten:
+            return True
+        if cluster in fabric.halved:
+            if self._has_bad_route is None:
+                self._has_bad_route = fabric.random.random() < 0.5
+            return self._has_bad_route
+        _, loss = fabric.lossy.get(cluster, _CLEAN)
+        return bool(loss) and fabric.random.random() > (1 - loss) ** 2
+
     def close(self):
-        """The connection has no state here."""
+        """The far end keeps no state here."""
 
     async def handshake(self, authority):
         cluster, service = self._host.fabric.cluster_at(self._ip), authority.partition(".")[0]

@@ -26,7 +26,7 @@ from tests.simulation.addon import events as addon_events  # isort: skip
 from tests.simulation.rollouts import events as rollout_events  # isort: skip
 
 CLUSTERS = ("east", "west", "north", "south", "delta", "echo", "golf", "hotel", "india", "juliett")
-ALL_FAULTS = FAULTS | addon_events.FAULTS | rollout_events.FAULTS
+ALL_FAULTS = FAULTS | addon_events.FAULTS | addon_events.LONE_FAULTS | rollout_events.FAULTS
 EVENTS = ALL_FAULTS | USERS | addon_events.USERS | rollout_events.USERS
 
 _PHASES = 2
@@ -39,6 +39,7 @@ _ASKED = 7  # and one in so many of those has `global-names: asked`
 _ADDON_PHASE_SECONDS = 55.0  # these clusters need more processor time
 _ROLLOUTS = 6  # one in so many seeds has mode addon with weights, waypoints, subsets and rollouts
 _ROLLOUT_PHASE_SECONDS = 40.0
+_WITH_ENVOYS = "forgetful firewall", "unready gateway replica", "little loss", "dead gateway"  # lone faults
 _STEERING = 4  # one in so many seeds has annotations that steer calls
 
 
@@ -92,9 +93,16 @@ def plan_of(seed):
     if seed % _ROLLOUTS == 0:
         return rollout_plan(seed)
     lone_fault = list(rest.BOUNDS)[seed // _ADDON % len(rest.BOUNDS)]
-    return replace(
+    plan = replace(
         addon_plan(seed), lone_fault=lone_fault, global_names="asked" if seed % _ASKED == 1 else "on"
     )
+    return with_gateway_in_west(plan) if lone_fault in addon_events.LONE_FAULTS else plan
+
+
+def with_gateway_in_west(plan):
+    """West exports in mode addon, and has Pods of its gateway. Steps could move that, so there are none."""
+    clusters, addons = plan.clusters | {"west": 2}, plan.addons | {"west": 0}
+    return replace(plan, clusters=clusters, addons=addons, gateways=("west",), networks={}, steps=())
 
 
 def addon_plan(seed):
@@ -169,6 +177,10 @@ def run_plan(plan, root, ca, without=()):
         if plan.addons:
             kind = RolloutWorld if plan.has_rollouts else AddonWorld
             world = kind(*common, plan.addons, networks=plan.networks, global_names=plan.global_names)
+            if plan.lone_fault in _WITH_ENVOYS:
+                world.let_envoys_call_services()
+            for name in plan.gateways:
+                addon_events.run_gateway(world.clusters[name])
         else:
             world = World(*common, plan.on_demand, gateways=plan.gateways, networks=plan.networks)
         worlds.append(world)

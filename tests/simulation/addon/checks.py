@@ -4,6 +4,7 @@ A *route* is a cluster, its peer, a Service's name, and whether it is the detour
 """
 
 from collections import Counter
+from math import inf
 from typing import NamedTuple
 
 from peerd.derive.names.generated_names import DETOUR_PREFIX
@@ -22,6 +23,8 @@ _UNNOTICED = 45.0  # seconds without a heartbeat until a replica gives up its co
 _PASSED_ON = 2.0  # seconds until a replica without probes has heard from the other that a path is dead
 _BELIEVED = 75.0  # seconds for which it goes on without hearing from the other
 _BACKOFF = 30.0  # seconds until a watch is back after an error
+_LEFT_DESPITE_LOSS = {"vanish": 10.0, "refuse": 40.0}  # seconds; loss explains the first failed probes
+_LOSS_REMEMBERED = 240.0  # seconds: a phase of faults, in which replicas may be away, and the clean minute
 
 
 class Route(NamedTuple):
@@ -41,6 +44,7 @@ class IstiodChecks(Checks):
         self._relied = {}  # by cluster and peer: a replica relied on the other's probes when the path died
         self._paths = {}  # by cluster and peer: the fault for each replica, and since when
         self._dead_at = {}  # by cluster and peer: when the path last had a fault
+        self._lost_at, self._lossy_at = {}, {}  # the same for any loss of packets, and for a heavy one
         self._allowed, self._wanted = set(), set()
         self._wanted_since = {}
         self._exported = set()  # clusters and Services, of all times: a replica may restore old imports
@@ -54,6 +58,7 @@ class IstiodChecks(Checks):
         self.quiet_at, self.armed = now, True
         self._spanning, self._withdrawn = set(), set()
         self._shaken = {link for link, at in self._dead_at.items() if now - at < PODS_LEFT_WITHIN}
+        self._shaken |= {link for link, at in self._lossy_at.items() if now - at < _LOSS_REMEMBERED}
         self.follow_users()
 
     def routes(self, cluster):
@@ -135,6 +140,11 @@ class IstiodChecks(Checks):
             is_faulty = faults != {""} or world.fabric.queued[peer.name] > 1
             if is_faulty:
                 self._dead_at[link] = now
+            if peer.name in world.fabric.lossy:
+                self._lost_at[link] = now
+            if world.fabric.is_lossy(peer.name):
+                self._lossy_at[link] = now
+                self._shaken.add(link)
             if "" in faults:
                 self._relied[link] = any(_relies_on_other(replica, peer.name) for replica in here.replicas)
             if not all(map(_exchanges_notes, here.replicas)):
@@ -202,6 +212,8 @@ class IstiodChecks(Checks):
         if "" in faults or self._is_edited(here, peer) or self.truth.touched_since(here, name, self.quiet_at):
             return
         limit = PODS_LEFT_WITHIN if self._is_flat(here, peer) else max(map(LEFT_WITHIN.get, faults))
+        if since - self._lost_at.get((here, peer), -inf) < _LOSS_REMEMBERED:
+            limit = max(limit, *map(_LEFT_DESPITE_LOSS.get, faults))
         if self._relied.get((here, peer)):
             is_heard = self._unheard_at.get(here, 0.0) < since - _BACKOFF
             limit += _PASSED_ON if is_heard else _BELIEVED

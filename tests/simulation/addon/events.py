@@ -14,6 +14,7 @@ from tests.simulation.network_faults import cut_for_a_while, dead_gateway
 from tests.simulation.process_faults import start_later
 from tests.simulation.truth import GLOBAL, LOCAL, TAKEOVER
 from tests.simulation.user_actions import NAMES
+from tests.support.builders import kube_objects
 from tests.support.rigs import clusters as objects
 from tests.support.rigs.addon import HTTP
 
@@ -23,22 +24,25 @@ _COMMON_FAULTS = (
 )  # fmt: skip
 FAULTS = {name: (1, faults.FAULTS[name][1]) for name in _COMMON_FAULTS}
 USERS = {name: faults.USERS[name] for name in ("scale", "label", "delete", "relink", "move", "relabel")}
+LONE_FAULTS = {}  # they need a world of their own (../seeds.py), so no step draws them
 fault, user_action = (partial(add_event, events, 1, "") for events in (FAULTS, USERS))
 
 
 def populate(world, random):
-    """Each name has a local twin with the same selector, which no peer may serve."""
     for cluster in world.clusters:
         for name in random.sample(NAMES, 2):
             world.put_service(cluster, name, random.choice((LOCAL, GLOBAL, *[TAKEOVER] * 4)))
             world.scale(cluster, name, random.choice((0, 1, 1, 2, 3)))
     for cluster in world.addons:
-        cluster.apply(
-            *(objects.service(f"twin-{name}", ports=(HTTP,), selector={"app": name}) for name in NAMES)
-        )
+        add_twins(cluster)
         for peer in world.clusters:
             if peer != cluster.name:
                 world.link(cluster.name, peer, 90 if random.random() < 0.15 else LONG_EXPIRY)
+
+
+def add_twins(cluster):
+    """Give each name a local twin with the same selector, which no peer may serve."""
+    cluster.apply(*(objects.service(f"twin-{name}", ports=(HTTP,), selector={"app": name}) for name in NAMES))
 
 
 def a_while(random):
@@ -140,6 +144,82 @@ async def gateways_with_a_limit(chaos, random):
     chaos.note("network", f"gateways carry {reserve} times their load; that of {peer.name} is away for 4 s")
     chaos.later(4.0, partial(fabric.blocked.__delitem__, peer.name))
     for_a_while(chaos, 120.0, limit_gateways(chaos.world, cluster, reserve))
+
+
+def _peer_behind_gateway(chaos, random):
+    world, (_, peer) = chaos.world, _link(chaos, random)
+    if any(cluster is not peer and cluster.network == peer.network for cluster in world.addons):
+        raise NotNow
+    return peer
+
+
+def lose_packets(chaos, peer, share, seconds):
+    """Lose a *share* of the packets of calls into *peer*, or with "half", all of every second connection."""
+    fabric = chaos.world.fabric
+    if peer in fabric.lossy:
+        raise NotNow
+    chaos.note("network", f"loss at port 15008 of {peer}: {share}, for {seconds:.0f} s")
+    fabric.lossy[peer] = 0.015, 0.0 if share == "half" else share
+    if share == "half":
+        fabric.halved.add(peer)
+
+    def mend():
+        del fabric.lossy[peer]
+        fabric.halved.discard(peer)
+
+    chaos.later(seconds, mend)
+
+
+@fault
+async def packet_loss(chaos, random):
+    share = random.choice((0.2, 0.35, "half"))
+    lose_packets(chaos, _peer_behind_gateway(chaos, random).name, share, 50.0)
+
+
+@fault
+async def little_loss(chaos, random):
+    lose_packets(chaos, _peer_behind_gateway(chaos, random).name, 0.02, 45.0)
+
+
+@fault
+async def forgetful_firewall(chaos, random):
+    """All open connections into a peer fall silent, also those of peering. New ones work."""
+    world, peer = chaos.world, _peer_behind_gateway(chaos, random)
+    chaos.note("network", f"the firewall of {peer.name} forgets its connections")
+    world.fabric.forgotten[peer.name] += 1
+    world.fabric.deaths.append((peer.name, world.loop.time()))
+    for connection in [each for each in world.fabric.connections if each.address == peer.address]:
+        connection.vanish(connection.server)
+
+
+def gateway_pod(number, *, ready=True):
+    tree = kube_objects.pod(
+        f"eastwest-{number}", "", f"10.201.0.{number}", namespace="istio-system", ready=ready, ambient=False
+    )
+    tree["metadata"]["labels"] = {"gateway.networking.k8s.io/gateway-name": "eastwest"}
+    tree["spec"] |= {"serviceAccountName": "eastwest", "nodeName": "node-1"}
+    return objects.put("Pod", tree)
+
+
+def run_gateway(cluster):
+    cluster.apply(objects.eastwest_gateway(cluster.address), gateway_pod(1), gateway_pod(2))
+
+
+@partial(add_event, LONE_FAULTS, 1, "")
+async def unready_gateway_replica(chaos, random):
+    """One of west's two replicas turns unready, or flaps. Probes pass the other, and so notice nothing."""
+    world, west = chaos.world, chaos.world.clusters["west"]
+    times, seconds = random.choice(((1, 20.0), (3, 2.0), (3, 6.0)))
+
+    async def flap():
+        for _ in range(times):
+            chaos.note("west", f"a replica of its gateway is unready for {seconds:.0f} s")
+            world.fabric.deaths.append(("west", world.loop.time()))
+            for ready in (False, True):
+                west.apply(gateway_pod(1, ready=ready))
+                await asyncio.sleep(seconds)
+
+    for_a_while(chaos, 2 * times * seconds, flap())
 
 
 def for_a_while(chaos, seconds, work):

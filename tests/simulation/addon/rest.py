@@ -7,6 +7,8 @@ one has caused it. So each seed begins with one fault alone.
 from collections import Counter
 from typing import NamedTuple
 
+from peerd.transport.tasks import cancel_all
+from tests.simulation.addon.bad_networks import BadNetworkChecks
 from tests.simulation.guarantees import AGREEMENT, REST
 
 OTHER_WRITES = 30
@@ -14,12 +16,14 @@ OTHER_WRITES = 30
 _LATE_WRITES = 4  # the messages of links, the snapshot and waking an istiod come up to a minute later
 _CALM = 12.0  # seconds; the status of a new Service may change for 10 s
 _AGREED_WITHIN = 20.0
+_RENEWAL_WRITES = 8  # to each WorkloadEntry of a global name: four steps there, and four back
 
 
 class Bound(NamedTuple):
     moves: int  # of each peer in each name
     writes: int  # to each Service, and to each object of a global name
     seconds: float = 45.0  # the fault ends after this time at the latest
+    stable_after: int = 60  # seconds from the return of calls until the status is as before
 
 
 _NOTHING, _THERE_AND_BACK = Bound(0, 0), Bound(2, 2)
@@ -31,6 +35,8 @@ BOUNDS = {
     "slow peerd": Bound(0, 0, 110.0),
     "replica without probes": Bound(2, 4),  # the paths to two peers may fail and return one after the other
     "gateways with a limit": Bound(4, 8, 120.0),  # a peer may break once under the calls of the other
+    **dict.fromkeys(("little loss", "forgetful firewall", "unready gateway replica"), _NOTHING),
+    "packet loss": Bound(2, 2, 300.0, 120),
 }
 
 
@@ -49,6 +55,8 @@ async def check_rest(chaos, fault, begin):
     world, bound = chaos.world, BOUNDS[fault]
     await world.pass_time(_CALM)
     before, marks = _shown(world), _mark(world)
+    judges = [BadNetworkChecks(world, istiod) for istiod in world.istiods.values()]
+    judging = [world.background(judge.run()) for judge in judges]
     await begin()
     await world.pass_time(_AGREED_WITHIN)
     if world.fabric.blind:
@@ -56,15 +64,25 @@ async def check_rest(chaos, fault, begin):
         world.validators.check(AGREEMENT, shown == before, f"without one replica's probes: {shown ^ before}")
     await chaos.heal(after=bound.seconds - _AGREED_WITHIN)
     await world.quiesce()
-    for _ in range(60):  # a peer may have its calls back before it is stable
-        if _shown(world) != before or _has_notes(world):
-            await world.pass_time(1.0)
+    # A peer may have its calls back before it is stable.
+    await _until(world, bound.stable_after, lambda: _shown(world) == before and not _has_notes(world))
+    await _until(world, 120, lambda: all(judge.is_settled for judge in judges))
     await world.pass_time(5.0)
-    _judge(world, marks, bound, OTHER_WRITES, fault)
+    renewals = max(count for judge in judges for count in (0, *judge.causes().values()))
+    _judge(world, marks, bound, OTHER_WRITES, fault, renewals=renewals)
     marks = _mark(world)
     await world.pass_time(_CALM)
     _judge(world, marks, _NOTHING, _LATE_WRITES, f"the calm after {fault}")
     world.validators.check(REST, _shown(world) == before, f"{fault} has left {_shown(world) ^ before}")
+    world.validators.check(REST, all(judge.is_settled for judge in judges), f"renewals go on after {fault}")
+    await cancel_all(*judging)
+
+
+async def _until(world, seconds, holds):
+    for _ in range(seconds):
+        if holds():
+            return
+        await world.pass_time(1.0)
 
 
 def _mark(world):
@@ -72,7 +90,7 @@ def _mark(world):
     return {cluster: len(cluster.api.requests) for cluster in world.addons}
 
 
-def _judge(world, marks, bound, other_writes, what):
+def _judge(world, marks, bound, other_writes, what, *, renewals=0):
     check = world.validators.check
     for (istiod, route), count in world.validators.moves.items():
         check(REST, count <= bound.moves, f"{what} moved {route} {count} times in {istiod}")
@@ -80,7 +98,8 @@ def _judge(world, marks, bound, other_writes, what):
         others = Counter()
         for (plural, name), count in writes(cluster, start).items():
             if plural in {"services", "serviceentries", "workloadentries"}:
-                check(REST, count <= bound.writes, f"{what} wrote {plural}/{name} {count} times")
+                most = bound.writes + (_RENEWAL_WRITES * renewals if plural == "workloadentries" else 0)
+                check(REST, count <= most, f"{what} wrote {plural}/{name} {count} times")
             else:
                 others[plural] += count
         check(REST, others.total() <= other_writes, f"{what} wrote {dict(others)} in {cluster.name}")

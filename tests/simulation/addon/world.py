@@ -21,7 +21,7 @@ from tests.simulation.addon.oracle import CALLED_BY_ENVOYS, stale_mirrors, wrong
 from tests.simulation.base_world import BaseWorld
 from tests.simulation.cluster import SimCluster
 from tests.simulation.replica import load_ca
-from tests.support.builders.kube_objects import SYSTEM, kube_object
+from tests.simulation.user_actions import NAMES
 from tests.support.rigs import clusters as objects
 from tests.support.rigs.addon import HTTP, IN_MESH
 from tests.support.rigs.clusters import AMBIENT_PROFILE
@@ -35,6 +35,12 @@ _PROVOKED = {
     "IstiodNeedsRestart",
 }
 """The errors that faults of istiod and of the API server cause, and new credentials."""
+
+
+def _mesh_config(hosts):
+    """Return a mesh configuration by which all Envoys call these *hosts*."""
+    providers = [{"name": host, "zipkin": {"service": host, "port": 80}} for host in hosts]
+    return objects.config_map(json.dumps(AMBIENT_PROFILE | {"extensionProviders": providers}))
 
 
 class AddonWorld(BaseWorld):
@@ -64,18 +70,10 @@ class AddonWorld(BaseWorld):
                 objects.node("node-1", name, f"{name}-a"),
             )
         self.addons = [self.clusters[name] for name, istiods in addons.items() if istiods]
-        providers = [
-            {"name": name, "zipkin": {"service": host, "port": 80}} for name, host in CALLED_BY_ENVOYS.items()
-        ]
-        mesh = kube_object(
-            "ConfigMap",
-            "istio",
-            SYSTEM,
-            data={"mesh": json.dumps(AMBIENT_PROFILE | {"extensionProviders": providers})},
-        )
+        self.envoys_call_services = False
         for name in addons:
             self.clusters[name].global_names = global_names
-            self.clusters[name].apply(objects.put("ConfigMap", mesh))
+            self.clusters[name].apply(_mesh_config(CALLED_BY_ENVOYS.values()))
         self.istiods = {}
         self._random = Random(f"{seed}/istiods")
         self._ca = load_ca(ca)
@@ -83,6 +81,13 @@ class AddonWorld(BaseWorld):
         for name, count in addons.items():
             for number in range(1, count + 1):
                 self.start_istiod(f"istiod-{name}-{number}", self.clusters[name])
+
+    def let_envoys_call_services(self):
+        """Otherwise they call only some global names."""
+        self.envoys_call_services = True
+        hosts = *CALLED_BY_ENVOYS.values(), *(f"{name}.shop.svc.cluster.local" for name in NAMES)
+        for cluster in self.addons:
+            cluster.apply(_mesh_config(hosts))
 
     def _cluster_type(self, istiods):
         return SimCluster if istiods is None else AddonCluster
