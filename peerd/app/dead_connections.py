@@ -59,12 +59,14 @@ class DeadConnections:
         self._removed_at: dict[_Key, float] = {}
         self._counts = RenewalCounts[_Key]()
         self._stopping: set[str] = set()
+        self._has_work = asyncio.Event()
         # By gateway:
         self._wanted: dict[str, float] = {}  # connections from before this time may be dead
         self._renewed: dict[str, tuple[float, TokenBucket]] = {}  # the last such time, and the limit
 
     def committed(self, commit: Commit) -> None:
         now = self._clock.monotonic()
+        self._has_work.set()
         for key, gateway in commit.envoy_pools:
             if gateway is None:
                 self._removed_at[key] = now
@@ -96,11 +98,14 @@ class DeadConnections:
         gateway = str(link)
         if gateway not in self._renewed or time > self._renewed[gateway][0] + _SAME_SILENCE:
             self._wanted[gateway] = max(time, self._wanted.get(gateway, time))
+            self._has_work.set()
 
     async def run(self) -> None:
-        while True:
+        while await self._has_work.wait():
             await asyncio.sleep(_INTERVAL)
             self.tick()
+            if not self._wanted and not self._removed_at and self._counts.next_due() is None:
+                self._has_work.clear()
 
     def tick(self) -> None:
         now = self._clock.monotonic()
