@@ -8,6 +8,7 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
+from itertools import accumulate
 
 from peerd.limits import MEASURED_PATHS
 from peerd.model.clock import Clock
@@ -51,8 +52,13 @@ class Loss:
 
     @property
     def is_losing(self) -> bool:
-        """Whether the latest measurements look like a lossy path. They are too few to move calls alone."""
-        return not self.is_cut and max(self._share(_LATEST), self._share(_WINDOW)) >= _LOSSY
+        """Whether the latest measurements look like a lossy path. They are too few to move calls alone.
+
+        The loss may have begun at any of them, so three lucky ones do not outweigh those before.
+        """
+        sums = enumerate(accumulate(reversed(self._lost)), 1)
+        shares = (lost / (_CONNECTIONS * max(count, _LATEST)) for count, lost in sums)
+        return not self.is_cut and any(share >= _LOSSY for share in shares)
 
     def is_lossy(self, now: float) -> bool:
         return now < self._lossy_until
@@ -60,7 +66,7 @@ class Loss:
     def is_settled(self, now: float) -> bool:
         """Whether the next measurement can wait."""
         is_clean = not self._silent and not self._share(_LATEST) and self._share(_WINDOW) < _CLEAN
-        return self.is_cut or (is_clean and not self.is_lossy(now))
+        return self.is_cut or (is_clean and not self.is_losing and not self.is_lossy(now))
 
     def mark_lossy(self, now: float) -> None:
         self._lossy_until = now + CLEAN_SECONDS
@@ -110,7 +116,7 @@ class GatewayChecks(Checks):
         loss = self.loss
         if self.failure and not failure:
             loss.wanted.set()
-        if loss.is_losing and (failure or self.health in {Health.FAILING, Health.RECOVERING}):
+        if (failure or self.health in {Health.FAILING, Health.RECOVERING}) and loss.is_losing:
             loss.mark_lossy(now)
         answered_at = self.answered_at
         answered_lately = self.answers and answered_at is not None and now - answered_at < _EXCUSED_SECONDS

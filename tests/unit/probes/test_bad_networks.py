@@ -10,6 +10,8 @@ import pytest
 from peerd.limits import MEASURED_PATHS
 from peerd.model.routing import Health, ProbedLink
 from peerd.probes.base import SynCount
+from peerd.probes.checks import NO_ANSWER
+from peerd.probes.loss import GatewayChecks
 from peerd.publish.gateway_conditions import Path
 from tests.unit.probes.virtual import REFUSE, VANISH, WEST, A, B, Rig, path, with_rig
 
@@ -184,6 +186,16 @@ async def test_a_replica_that_begins_to_see_loss_confirms_the_path_to_no_other(r
     rig.loss = 0.2
     await rig.seconds_until(lambda: rig.results.checks_of(f"{A}:15008") is None)
     assert rig.path is Path.REACHED
+
+
+def test_three_lucky_measurements_bring_no_calls_back():
+    checks = GatewayChecks()
+    checks.note_check("", 0)
+    checks.note_check(NO_ANSWER, 1)
+    for lost in (0, 0, 4, 3, 4, 1, 2, 1):
+        checks.loss.note(SynCount(8, lost, 0.03), 2)
+    checks.note_check("", 3)
+    assert checks.health is Health.LOSSY
 
 
 @on_bad_network
