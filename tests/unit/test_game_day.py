@@ -9,6 +9,7 @@ from tests.real.calls import Call
 from tests.real.clusters import Cluster
 from tests.real.faults import Fault
 from tests.real.joined.game_day.alerts import unnoticed
+from tests.real.joined.game_day.day import STATUS_WITHIN
 from tests.real.joined.game_day.events import KINDS, Event, draw_rounds
 from tests.real.joined.game_day.judge import Excuses, documented_costs, levels_off
 from tests.real.joined.game_day.prometheus import Alert
@@ -30,6 +31,13 @@ def _excused(events, *, answer="", has_hop=False, passes_waypoint=False):
 
 def test_the_manual_has_a_row_for_each_kind():
     assert documented_costs().keys() == {kind.title for kind in KINDS}
+    assert documented_costs().keys() >= {title for kind in KINDS for title in kind.never_with}
+
+
+def test_an_outage_lasts_longer_than_its_calls_may_fail():
+    """Otherwise the repair would end the failures, and the day would pass without peerd."""
+    costs = documented_costs()
+    assert all(max(STATUS_WITHIN, kind.lasts) >= (costs[kind.title].direct or 0) + 10 for kind in KINDS)
 
 
 @pytest.mark.parametrize(
@@ -47,6 +55,8 @@ def test_the_manual_has_a_row_for_each_kind():
         ([CUT, ("east", "all replicas of peerd stop", 90, 200)], {}, (99, 210)),
         ([WAYPOINT], {"passes_waypoint": True}, (99, 140)),
         ([WAYPOINT], {}, None),
+        ([("west", "a peer's path loses 20 to 35 % of its packets", 100, 200)], {}, (99, 145)),
+        ([("west", "a peer's firewall forgets its connections", 100, 200)], {"has_hop": True}, (99, 135)),
     ],
 )
 def test_which_calls_are_excused(events, options, span):
@@ -60,7 +70,7 @@ def test_a_leak_does_not_level_off():
 
 @pytest.mark.parametrize("seed", range(5))
 def test_a_seed_draws_the_same_day_with_all_kinds_and_some_pairs(seed):
-    day, again = (list(itertools.islice(draw_rounds(random.Random(seed), "east"), 18)) for _ in range(2))
+    day, again = (list(itertools.islice(draw_rounds(random.Random(seed), "east"), 20)) for _ in range(2))
     assert day == again
     assert {event.kind for starts in day for event in starts} == set(KINDS)
     assert set(map(len, day)) == {1, 2}

@@ -48,3 +48,10 @@ def unnoticed(stream, calls, alerts, names=PAGING):
 def raised(alerts, start, end):
     """Return the alerts whose condition began to hold between two times."""
     return [alert for alert in alerts if start <= alert.began < end]
+
+
+def was_pending(alerts, name, start, end):
+    """Return whether the condition of the alert *name* held at some moment between two times."""
+    return any(
+        one.labels["alertname"] == name and one.began < end and one.last_seen > start for one in alerts
+    )

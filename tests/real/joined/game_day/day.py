@@ -5,7 +5,7 @@ from collections import defaultdict
 from contextlib import ExitStack
 
 from tests.real.clusters import at_once, until
-from tests.real.joined.game_day.alerts import raised, unnoticed
+from tests.real.joined.game_day.alerts import raised, unnoticed, was_pending
 from tests.real.joined.game_day.judge import Excuses, levels_off
 from tests.real.joined.game_day.stage import ROLLED, choosers, passes_waypoint
 from tests.real.joined.streams import listed
@@ -15,7 +15,6 @@ from tests.real.operators import ROLES
 from tests.real.with_istiod import shop
 
 STATUS_WITHIN = 30
-_RETURN_WITHIN = 60
 _SHOWN_AFTER = 15
 """The slowest stream needs that long to show that its calls have returned."""
 _WATCHED_FOR = 6
@@ -37,6 +36,7 @@ class Day:
         self._began = self._judged = time.monotonic()
         self._round = 0
         self._rollouts = []  # the start and the end of each round that has nothing else
+        self._alerts_due = []  # an alert's name, and the start and the end of a round that must raise it
         self.findings = []
 
     def play(self, starts):
@@ -54,16 +54,19 @@ class Day:
 
         try:
             faults = at_once(begin, starts)
-            time.sleep(max(0, max(fault.complete for fault in faults) + STATUS_WITHIN - time.monotonic()))
+            lasts = max(STATUS_WITHIN, *(event.kind.lasts for event in starts))
+            time.sleep(max(0, max(fault.complete for fault in faults) + lasts - time.monotonic()))
             at_once(lambda caller: self._compare_status(caller, starts), self._team.callers)
         finally:
             at_once(ExitStack.close, stacks.values())
-        self._await_usual_calls()
+        self._await_usual_calls(max(event.kind.returns_within for event in starts))
         at_once(self._await_usual_status, self._team.callers)
         self._judge_calls(min(fault.began for fault in faults))
         self._note_memory()
+        span = min(fault.began for fault in faults), time.monotonic()
+        self._alerts_due += [(event.kind.alert, *span) for event in starts if event.kind.alert]
         if all(event.kind.title.endswith(" rolls") for event in starts):
-            self._rollouts.append((min(fault.began for fault in faults), time.monotonic()))
+            self._rollouts.append(span)
 
     def end(self):
         calls = self._streams.calls(self._began, self._judged).values()
@@ -82,6 +85,9 @@ class Day:
         for title, calls in self._streams.calls(self._began, self._judged).items():
             for start, end in unnoticed(self._streams.plans[title], calls, fired):
                 self._report(f"{title}: no alert fired for {calls.between(start, end)}")
+        for name, start, end in self._alerts_due:
+            if not was_pending(alerts, name, start, end):
+                self._report(f"{name} did not become pending")
         for start, end in self._rollouts:
             for alert in raised(fired, start, end):
                 self._report(f"a rollout fired {alert.labels}")
@@ -140,12 +146,12 @@ class Day:
                 if not (is_returning and self._comes_to_say(caller, {title: answering})):
                     self._report(f"{title}: Routed names {said}, but there were {seen[title]}")
 
-    def _await_usual_calls(self):
+    def _await_usual_calls(self, within):
         began = time.monotonic()
         self._streams.at_rest(180)
         seconds = time.monotonic() - began
         print(f"  calls were as usual {seconds:.0f} s after the repair")
-        due = max(excuses.follows_from(began + _RETURN_WITHIN) for excuses in self._excuses.values())
+        due = max(excuses.follows_from(began + within) for excuses in self._excuses.values())
         if began + seconds > due + _SHOWN_AFTER:
             self._report(f"calls needed {seconds:.0f} s to return")
 

@@ -39,6 +39,14 @@ class Kind(NamedTuple):
     """While it lasts, the cluster must not answer other clusters' calls to `ROLLED`."""
     restarts_control_plane: bool = False
     stops_status: bool = False
+    lasts: int = 0
+    """Seconds until the status is compared, if calls may fail for longer than the status usually needs."""
+    returns_within: int = 60
+    """Seconds from the repair until calls are as usual."""
+    never_with: tuple[str, ...] = ()
+    """The kinds, in any cluster, beside which the manual promises nothing."""
+    alert: str = ""
+    """It must become pending at least."""
 
 
 class Event(NamedTuple):
@@ -50,6 +58,8 @@ class Event(NamedTuple):
 
     def can_meet(self, other):
         if self.kind.is_outage and other.kind.is_outage:
+            return False
+        if self.kind.title in other.kind.never_with or other.kind.title in self.kind.never_with:
             return False
         return self.role != other.role or set(self.kind.parts.split()).isdisjoint(other.kind.parts.split())
 
@@ -120,6 +130,23 @@ KINDS = (
     _outage("a peer's packets vanish", partial(_cut, faults.VANISH), "gateway peerd"),
     _outage("a peer's connections are refused", partial(_cut, faults.REFUSE), "gateway peerd"),
     _outage("a peer's only gateway hangs", partial(_freeze, "gateway"), "gateway"),
+    _outage(
+        "a peer's path loses 20 to 35 % of its packets",
+        lambda _, cluster: faults.lossy(cluster, share=0.25),
+        "gateway peerd",
+        lasts=60,
+        returns_within=120,
+        never_with=("a peer is drained",),
+        alert="PeerdPathLossy",
+    ),
+    _outage(
+        "a peer's firewall forgets its connections",
+        lambda _, cluster: faults.forgetful_firewall(cluster),
+        "gateway peerd",
+        takes_out=False,
+        lasts=50,
+        never_with=("a replica of peerd is killed", "all replicas of peerd stop", "peerd rolls"),
+    ),
     _crash("the only gateway is killed", partial(_kill, "gateway"), "gateway peerd istiod"),
     _crash("a peer's only ztunnel is killed", partial(_kill, "ztunnel"), "ztunnel istiod", ("west",)),
     _crash("the only waypoint is killed", partial(_kill, "waypoint"), "waypoint istiod"),

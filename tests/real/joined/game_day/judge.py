@@ -24,7 +24,7 @@ def documented_costs():
     section = (
         (ROOT / "docs/reference/guarantees.md").read_text("utf-8").partition("## What an event costs")[2]
     )
-    rows = re.findall(r"^\| (.+?) \|(.*)\|$", section.partition("\n## ")[0], re.MULTILINE)
+    rows = re.findall(r"^\| (.+?) \|(.*)\|$", section.partition("|\n\n")[0] + "|", re.MULTILINE)
     return {title: Cost(*map(seconds, cells.split("|"))) for title, cells in rows[2:]}
 
 
