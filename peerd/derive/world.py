@@ -46,7 +46,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.exports.suspects import Suspects
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
-from peerd.derive.gateways.own_gateway import OwnGateway
+from peerd.derive.gateways.own_gateway import OwnGatewayPaths
 from peerd.derive.given import Given
 from peerd.derive.global_entries.lost_fields import UnsupportedServiceFields
 from peerd.derive.global_entries.placement import EntryPlacements
@@ -245,7 +245,7 @@ class World:
         return GivenWorkloads(
             **vars(given),
             info=info,
-            own_gateway=OwnGateway(engine, given),
+            own_gateway=OwnGatewayPaths(engine, given),
             policies=policies,
             endpoints=endpoints,
             ownership=ownership,

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.own_peer_info import OwnPeerInfo
-from peerd.derive.gateways.own_gateway import OwnGateway
+from peerd.derive.gateways.own_gateway import OwnGatewayPaths
 from peerd.derive.incremental.engine import Collection
 from peerd.derive.policy.policies import Policies
 from peerd.derive.workloads.endpoints import Endpoints
@@ -18,7 +18,7 @@ class GivenWorkloads(GivenNames):
     """Adds this cluster's description for peers, its gateway, its policies and its workloads."""
 
     info: OwnPeerInfo
-    own_gateway: OwnGateway
+    own_gateway: OwnGatewayPaths
     policies: Policies
     endpoints: Endpoints
     ownership: Ownership

@@ -30,7 +30,7 @@ class GatewayFault(Record, frozen=True):
     fails_calls: bool = True  # false once it answers again, and is only not stable yet
 
 
-class OwnGateway:
+class OwnGatewayPaths:
     """Finds the addresses of our gateway's Services and Pods, and judges them by their probes."""
 
     def __init__(self, engine: Engine, given: Given) -> None:

@@ -136,7 +136,8 @@ class _Envoys:
         """Return the peers that `distribute` leaves out, if a fail-over could give Envoys only these."""
         shares, omitted = fixed_shares(policy, caller, prefers_close=self._prefers_close), []
         for peer in self._whole.peers if shares else ():
-            places = localities_of(peer.facts.imported) or {peer.facts.imported.origin.locality or Locality()}
+            imported = peer.facts.imported
+            places = [*localities_of(imported)] or [imported.origin.locality]
             if not any(is_within(place, pattern) for place in places for pattern, _ in shares):
                 omitted.append(peer.cluster)
         has_order = self._name.is_steered or self._name.preference.scopes
