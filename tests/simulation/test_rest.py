@@ -39,8 +39,11 @@ async def test_many_services_follow_only_a_fault_that_lasts():
 
         mesh.fabric.lossy["west"] = 0.02, 0.3
         await mesh.wait(300)
+        assert (len(mesh.called("west")), mesh.link("west")) == (50, "Lossy")
+        assert mesh.routed() == {"Moved": SERVICES - 50, "Lossy": 50}, "loss is a fault that lasts"
         mesh.fabric.lossy.clear()
-        await expect("five minutes of 30 % loss", 100)
+        await mesh.wait(60 + SERVICES / 5)  # the clean minute, and the turns of the statuses
+        await expect("five minutes of 30 % loss", 2 * SERVICES + 50)
 
         await mesh.cut("west", 900)
         assert mesh.routed() == {"Moved": SERVICES - 50, "NoWay": 50}
