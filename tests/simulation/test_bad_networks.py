@@ -71,6 +71,7 @@ def play(fault, restarts=(), seed=1):
     with pytest.MonkeyPatch.context() as patch, scratch() as place:
         patch.setattr(events, "populate", populate)
         patch.setitem(seeds.EVENTS, name, (1, with_restarts))
+        patch.setattr(rest, "OTHER_WRITES", rest.OTHER_WRITES * (1 + len(restarts)))  # each is a fault
         if restarts and (bound := rest.BOUNDS[name]).writes:  # a new writer may word the fault differently
             patch.setitem(rest.BOUNDS, name, bound._replace(writes=bound.writes + 1))
         return seeds.run_plan(seeds.with_gateway_in_west(plan) if fault == "replica" else plan, *place)
