@@ -1,7 +1,5 @@
 """Expresses a number of gateway endpoints (spreading.py) as the networks and localities that istiod reads."""
 
-from collections import Counter
-from collections.abc import Iterable
 from math import ceil
 from typing import NamedTuple
 
@@ -72,12 +70,3 @@ class Spread(Record, frozen=True):
 def network_size(endpoints: int, *, rounds_up: bool) -> int:
     """Return the size of the network for so many *endpoints*. With *rounds_up*, use `_FEW_SIZES`."""
     return next(size for size in _FEW_SIZES if size >= endpoints) if rounds_up else endpoints
-
-
-def main_locality(weights: Iterable[tuple[Locality, int]]) -> Locality:
-    """Return the first locality of the region with the most weight, so that one Pod does not move a peer."""
-    regions, first = Counter[str](), dict[str, Locality]()
-    for locality, weight in sorted(weights, key=lambda pair: pair[0].path):
-        regions[locality.region] += weight
-        first.setdefault(locality.region, locality)
-    return first[regions.most_common(1)[0][0]] if regions else Locality()

@@ -9,10 +9,11 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from peerd.derive.mirrors.endpoint_groups import Spread, main_locality
+from peerd.derive.mirrors.endpoint_groups import Spread
 from peerd.derive.mirrors.networks import network_of_envoys, sidecar_network
 from peerd.derive.names.generated_names import mirrored_name
 from peerd.derive.routing.assignment import MirroredAssignment
+from peerd.derive.routing.traffic_distribution import main_locality
 from peerd.model import keys
 from peerd.model.address import Locality, ip_text
 from peerd.model.bridge import Way

@@ -5,7 +5,8 @@ peerd compares the peers itself. All callers get the same endpoints, so the loca
 regions, and their zone if they have only one.
 """
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -213,3 +214,12 @@ def _can_replace(near: Import, far: Import, ports: tuple[int, ...]) -> bool:
         and near.bridged is far.bridged
         and bool(count_healthy(near.service.sidecars) or not count_healthy(far.service.sidecars))
     )
+
+
+def main_locality(weights: Iterable[tuple[Locality, int]]) -> Locality:
+    """Return the first locality of the region with the most weight, so that one Pod does not move a peer."""
+    regions, first = Counter[str](), dict[str, Locality]()
+    for locality, weight in sorted(weights, key=lambda pair: pair[0].path):
+        regions[locality.region] += weight
+        first.setdefault(locality.region, locality)
+    return first[regions.most_common(1)[0][0]] if regions else Locality()
