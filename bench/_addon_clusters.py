@@ -49,15 +49,18 @@ class Site:
     api: aiohttp.ClientSession
     ca: istiod_stand_in.Istiod
 
-    def link(self, peers: int) -> None:
+    def link(self, peers: int, pins: Sequence[str] = ()) -> None:
         for n in range(peers):
             link = yaml.safe_load(GATEWAY % (n, n, n, address(n), PORT))
+            link["metadata"]["annotations"] |= {"peering.peerd.io/issuer-sha256": pins[n]} if pins else {}
             create(self.server, link | {"status": {"addresses": link["spec"]["addresses"]}})
 
     def istiod(self) -> contextlib.AbstractAsyncContextManager[Running]:
         return _running(partial(run_istiod, self.root, self.server.kubeconfig(), self.name, **_FLAGS))
 
-    def addon(self, *, global_names: str) -> contextlib.AbstractAsyncContextManager[Running]:
+    def addon(
+        self, *flags: str, global_names: str, program: Sequence[str] = ()
+    ) -> contextlib.AbstractAsyncContextManager[Running]:
         token = self.server.root / "istio-token"
         token.write_text(self.server.token(SYSTEM, "peerd", audiences=["istio-ca"]))
         return self.peerd(
@@ -68,10 +71,14 @@ class Site:
             f"--istiod-addr={self.ca.address}",
             f"--istiod-token-file={token}",
             f"--istiod-root-file={self.ca.root_file}",
+            *flags,
+            program=program,
         )
 
-    def peerd(self, *flags: str) -> contextlib.AbstractAsyncContextManager[Running]:
-        return _running(partial(run_peerd, self.root, self.server, self.name, flags=flags))
+    def peerd(
+        self, *flags: str, program: Sequence[str] = ()
+    ) -> contextlib.AbstractAsyncContextManager[Running]:
+        return _running(partial(run_peerd, self.root, self.server, self.name, flags=flags, program=program))
 
     async def mirror_ids(self) -> int:
         async with self.api.get(f"/api/v1/namespaces/{SYSTEM}/secrets/{mirror_secret('')}") as answer:

@@ -73,12 +73,18 @@ class Running:
 
 
 def run_peerd(
-    root: Path, access: Path | ApiServer, cluster: str = "bench", peer: int = 0, flags: Sequence[str] = ()
+    root: Path,
+    access: Path | ApiServer,
+    cluster: str = "bench",
+    peer: int = 0,
+    flags: Sequence[str] = (),
+    *,
+    program: Sequence[str] = (),
 ) -> Running:
     """Start a peerd with an empty state directory, like a new Pod. It serves its peers on the port *peer*.
 
     *access* is a kubeconfig, or the API server of a peerd that runs as in a Pod. That needs root, but only
-    then is the memory right: a kubeconfig costs 35 MiB.
+    then is the memory right: a kubeconfig costs 35 MiB. *program* replaces the command `peerd`.
     """
     source, prefix = (f"kube:{access}", []) if isinstance(access, Path) else ("kube", _as_in_a_pod(access))
     xds, any_port, web, plain = free_ports(4)
@@ -89,7 +95,7 @@ def run_peerd(
         f"--insecure-plaintext-addr=127.0.0.1:{plain}", "--log-level=warning",
     ]  # fmt: skip
     by_name = {flag.partition("=")[0]: flag for flag in (*usual, *flags)}
-    command = [*prefix, str(PEERD), "serve", *by_name.values()]
+    command = [*prefix, *(program or [str(PEERD)]), "serve", *by_name.values()]
     return Running(command, web, plain, xds)
 
 

@@ -70,6 +70,12 @@ async def delete_pod(api: aiohttp.ClientSession, number: int, services: int) -> 
     return time.monotonic()
 
 
+async def delete_pods(api: aiohttp.ClientSession, pods: Iterable[Mapping[str, Any]]) -> None:
+    for pod in pods:
+        path = "/api/v1/namespaces/{namespace}/pods/{name}".format_map(pod["metadata"])
+        await _send(api, "DELETE", path, {"gracePeriodSeconds": 0})
+
+
 async def set_ready(api: aiohttp.ClientSession, number: int, services: int, *, ready: bool) -> float:
     """Write one Pod's readiness. Return the monotonic time of the response."""
     path, status = f"{_pod_path(number, services)}/status", {"conditions": _conditions(ready=ready)}
@@ -107,7 +113,7 @@ async def _each(
 
 
 async def _create(api: aiohttp.ClientSession, manifest: dict[str, Any]) -> None:
-    plural = f"{manifest['kind'].lower()}s"
+    plural = f"{manifest['kind'].lower()}s".replace("policys", "policies")
     namespace = manifest["metadata"].get("namespace")
     group = "/api/v1" if manifest["apiVersion"] == "v1" else f"/apis/{manifest['apiVersion']}"
     path = f"{group}/namespaces/{namespace}/{plural}" if namespace else f"{group}/{plural}"
@@ -130,6 +136,11 @@ async def _send(api: aiohttp.ClientSession, method: str, path: str, body: dict[s
 def manifests(nodes: int, services: int, pods: int) -> tuple[Iterator[dict[str, Any]], ...]:
     """Return the objects, grouped by kind. They can be created in this order."""
     return _namespaces(), _nodes(nodes), _services(services), _pods(range(pods), nodes, services)
+
+
+def make_pods(numbers: range, services: int) -> list[dict[str, Any]]:
+    """Return Pods on the first Node."""
+    return list(_pods(numbers, 1, services))
 
 
 def _namespaces() -> Iterator[dict[str, Any]]:

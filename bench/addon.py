@@ -10,6 +10,15 @@ Set ISTIOD to the path of `pilot-discovery`. The benchmark needs root, for a net
 
 In the first two parts, each peer is a real API server with a peerd. Our cluster has only the shared Services
 and their Pods. "mirrors" has the README's `global-names: asked`, and "global-names" has the default.
+
+These parts have a waypoint in each namespace, and run only if you name them:
+
+    waypoints [SERVICES [CLUSTERS [RUNS]]]  memory, and the time until clients leave a dead peer and return
+    gateways [SERVICES [CLUSTERS [RUNS]]]   the same, and a trial that withdraws only that peer's Gateways
+    soak [MINUTES [SERVICES]]               peerd's memory under rollouts, new versions and flapping peers
+
+If OTHER_CHECKOUT names a checkout of another release, the first two also measure its peerd, and give ratios.
+istiod logs that it has no template for waypoints, which is harmless here.
 """
 
 import asyncio
@@ -37,6 +46,7 @@ from bench._addon_clusters import (
     site,
     template,
 )
+from bench._addon_waypoints import soak, waypoints
 from bench._needs import prepare_for_istiod
 from bench._peerd import cpu_seconds, make_cas
 from bench._peers import PORT, address, namespace_of
@@ -324,6 +334,10 @@ async def measure(figures: Figures, root: Path, arguments: Sequence[str]) -> Non
                 await with_fake_peers(figures, root, *shape)
         case ["fake", peers, services, names]:
             await with_fake_peers(figures, root, int(peers), int(services), int(names))
+        case ["waypoints" | "gateways" as part, *numbers] if len(numbers) <= 3:
+            await waypoints(figures, root, *map(int, numbers), trial=part == "gateways")
+        case ["soak", *numbers] if len(numbers) <= 2:
+            await soak(figures, root, *map(int, numbers))
         case [part] | [part, _] if part in _PARTS:
             await _PARTS[part](figures, root, *map(int, arguments[1:]))
         case _:

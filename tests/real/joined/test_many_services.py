@@ -1,5 +1,6 @@
 """500 global Services appear, and their calls move between peers."""
 
+import os
 import statistics
 import time
 from collections import Counter, defaultdict
@@ -20,9 +21,11 @@ from tests.real.joined.many import (
 )
 from tests.real.joined.streams import NAMES, Stream, contexts, in_all_ways, listed, streaming
 from tests.real.joined.team import REMOTE, generated, istiod
-from tests.real.with_istiod.shop import ordinary
+from tests.real.joined.waypoints import waypoints
+from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, ordinary
 
 pytestmark = pytest.mark.timeout(1800)
+_HAS_WAYPOINTS = bool(os.environ.get("PEERD_TEST_WAYPOINTS"))
 
 
 def _count_objects(team):
@@ -69,8 +72,9 @@ def test_a_short_cut_causes_few_writes_and_no_race(team):
     east, west, north = team.clusters
     team.configure("asked", default_cpu=True)
     try:
-        with services.own_accounts(team):
-            services.create(team, standbys=SERVICES[1::2])
+        with services.own_accounts(team), waypoints(team.clusters) if _HAS_WAYPOINTS else nullcontext():
+            labels = EVERYWHERE | BEHIND_WAYPOINT if _HAS_WAYPOINTS else EVERYWHERE
+            services.create(team, labels, standbys=SERVICES[1::2])
             until_all_answer(east, list(map(ordinary, SERVICES)))
             at_once(until_status_is_written, team.clusters)
             plan = Stream(east, list(map(ordinary, SERVICES)), contexts(west, north), rate=20)
