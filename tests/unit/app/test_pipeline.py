@@ -29,7 +29,7 @@ class World:
     """A fake derivation. It reads the clock *steps* times per batch and makes one workload per change."""
 
     def __init__(self, steps=1):
-        self.idle = True
+        self.idle, self.has_more_steps = True, False
         self.steps = steps
         self.batches = []
         self.slices = 0
