@@ -10,6 +10,8 @@ from peerd.model.federation import RENEWAL_PARTS
 from peerd.model.record import Record
 
 _FEW_SIZES = 1, 2, 4, 7, 12, 20, 40, SPREAD_ENDPOINTS.value  # divisors of WEIGHT_FACTOR
+# By whether the peer's count and ours have reached an endpoint. Each renewal makes the subzone sort earlier.
+_SUBZONES = {(False, False): "gateway", (True, False): "fresh", (False, True): "anew", (True, True): "again"}
 
 
 class EndpointGroup(NamedTuple):
@@ -28,6 +30,7 @@ class Spread(Record, frozen=True):
     renewed_parts: int  # when it changes by one, they replace a quarter
     keeps_zone: bool  # a rule selects zones
     has_fallback: bool  # the gateway's plain endpoint stays, in case istiod lacks the others for a moment
+    own_parts: int = 0  # as `renewed_parts`, for our own renewals. In a sum, the two could cancel out
     rounds_up: bool = False  # only the networks of a few sizes exist
     only_renews: bool = False  # a rule selects some of the peer's zones, so each keeps its plain endpoint
 
@@ -44,11 +47,17 @@ class Spread(Record, frozen=True):
             network = SpreadNetwork(cluster, plain, size).name if size > 1 else plain
             return EndpointGroup(network, self._locality(locality, f"{subzone}-{self.generation}"), weight)
 
-        if not self.renewed_parts:
-            return [group("gateway", self.endpoints, weight)]
-        moved = ceil(weight * self.renewed_parts / RENEWAL_PARTS)
-        rest = group("gateway", self.endpoints, weight - moved)
-        renewed = group("fresh", ceil(self.endpoints * moved / weight), moved)
+        theirs, ours = self.renewed_parts, self.own_parts
+        if theirs % RENEWAL_PARTS:  # two groups can show only one count in parts
+            ours = RENEWAL_PARTS * round(ours / RENEWAL_PARTS)
+        first = _SUBZONES[theirs > 0, ours > 0]
+        if not (parts := (theirs + ours) % RENEWAL_PARTS):
+            return [group(first, self.endpoints, weight)]
+        moved = ceil(weight * parts / RENEWAL_PARTS)
+        rest = group(
+            _SUBZONES[theirs == RENEWAL_PARTS, ours == RENEWAL_PARTS], self.endpoints, weight - moved
+        )
+        renewed = group(first, ceil(self.endpoints * moved / weight), moved)
         return [renewed._replace(weight=weight)] if renewed.network == rest.network else [rest, renewed]
 
     def fallback_locality(self, locality: Locality) -> Locality:

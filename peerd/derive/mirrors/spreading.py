@@ -195,10 +195,10 @@ class Spreading:
         """Return the demand's `Spread` with our own renewals, or None if the plain endpoint is enough."""
         spread, ours = demand.spread, ctx.same(self._given.inputs.renewed_parts)
         if ours and demand.gateway:
-            spread = replace(spread, renewed_parts=_sum_of_counts([spread.renewed_parts, ours]))
+            spread = replace(spread, own_parts=ours)
         if demand.at_failover > 1 or demand.needs_subzone:
             return spread
-        is_renewed = demand.keeps_connections and spread.renewed_parts
+        is_renewed = demand.keeps_connections and (spread.renewed_parts or spread.own_parts)
         return replace(spread, keeps_zone=True, only_renews=True) if is_renewed else None
 
     def _networks_up_to(

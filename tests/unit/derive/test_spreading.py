@@ -213,6 +213,17 @@ def test_our_own_renewal_replaces_all_connections_to_one_peer_and_keeps_the_shar
 
 
 @both_names
+@pytest.mark.parametrize("theirs", [(4, 3, 2, 1, 0), (0, 0, 4, 4, 4), (0, 1, 2, 3, 4)])
+def test_our_renewal_and_the_peers_never_cancel_out(host, theirs):
+    mesh, seen = behind_ingress(host=host), []
+    for own, parts in enumerate(theirs):
+        announce(mesh, renewed_parts=parts, endpoints_digest=int(parts > 0))
+        mesh.east.apply([RenewedPartsChange(key, own) for key in pools_to_west(mesh)])
+        seen.append(connections(mesh, host))
+    assert not seen[0] & seen[-1]
+
+
+@both_names
 @pytest.mark.parametrize(("north", "stay"), [(2, False), (0, True)])
 def test_connections_outlast_a_cut_only_if_the_peer_is_the_last_path(host, north, stay):
     mesh = behind_ingress(host=host)
