@@ -125,9 +125,13 @@ class WeightedPods:
             in_envoys = sum(of_entry) - len(demand.pods) if replaces_pods else 0
             in_ztunnels = most if demand.by_detour else in_envoys
         twice = min(most + len(demand.pods), sum(of_entry)) if demand.is_counted_twice else 0
+        is_selected = all(key in demand.subset_keys for key, _ in demand.service.selector)
+        duplicates = len(of_entry) + (sum(of_entry) if is_selected else 0) if demand.is_ordinary else 0
         return LocalWeights(
             in_ztunnels=min(most, in_ztunnels) + twice,
             in_envoys=min(most, in_envoys),
+            duplicates=duplicates + sum(written.get(Selector.SERVICE, ())),
+            duplicates_in_subsets=duplicates,
             replaces_pods=replaces_pods,
             target_ports=tuple(demand.pods[0].target_ports.items()) if replaces_pods else (),
             is_granted=not demand.obstacle,

@@ -60,6 +60,9 @@ class LocalWeights(Record, frozen=True):
 
     in_ztunnels: int = 0
     in_envoys: int = 0
+    # Envoys drop a Pod's further endpoints, but istiod adds these to the weight of their locality.
+    duplicates: int = 0
+    duplicates_in_subsets: int = 0
     replaces_pods: bool = False  # a global name's ServiceEntry selects their entries, and those of peers
     target_ports: tuple[tuple[int, int], ...] = ()  # of these Pods, by the Service's port
     is_granted: bool = False  # they have the weight that they need, or will once their entries are written

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import takewhile
+from math import ceil
 from typing import NamedTuple
 
 from peerd.derive.attachments.traffic_policies import Shares, TrafficPolicy, is_within
@@ -19,6 +20,7 @@ class Endpoint(NamedTuple):
     locality: Locality
     weight: float
     is_gateway: bool = False
+    duplicates: float = 0  # further weight, which counts only for the locality
 
 
 def divide_requests(
@@ -26,9 +28,11 @@ def divide_requests(
 ) -> Fractions:
     """Return each cluster's fraction of a *caller*'s requests, while no endpoint is ejected."""
     if shares := fixed_shares(policy, caller.locality, prefers_close=prefers_close):
-        parts = []
+        parts: list[tuple[Fractions, float]] = []
         for pattern, weight in shares:
-            parts.append((_by_weight(to for to in endpoints if is_within(to.locality, pattern)), weight))
+            places = _by_locality(to for to in endpoints if is_within(to.locality, pattern))
+            total = sum(own for _, own in places)
+            parts += [(fractions, ceil(round(weight * own / total, 6))) for fractions, own in places]
             endpoints = [to for to in endpoints if not is_within(to.locality, pattern)]
         return mix(parts)
     setting = policy.locality
@@ -38,7 +42,8 @@ def divide_requests(
     elif not policy.prefers_own_zone:
         return _by_weight(endpoints)
     best = max((_closeness(to, caller, labels) for to in endpoints), default=0)
-    return _by_weight(to for to in endpoints if _closeness(to, caller, labels) == best)
+    nearest = (to for to in endpoints if _closeness(to, caller, labels) == best)
+    return mix(_by_locality(nearest)) if labels else _by_weight(nearest)
 
 
 def fixed_shares(policy: TrafficPolicy, caller: Locality, *, prefers_close: bool) -> Shares:
@@ -59,6 +64,15 @@ def mix(parts: Iterable[tuple[Fractions, float]]) -> Fractions:
 
 def _by_weight(endpoints: Iterable[Endpoint]) -> Fractions:
     return mix(({to.cluster: 1}, to.weight) for to in endpoints)
+
+
+def _by_locality(endpoints: Iterable[Endpoint]) -> list[tuple[Fractions, float]]:
+    """Return each locality's division and weight, for an Envoy that first chooses a locality."""
+    places = defaultdict(list)
+    for to in endpoints:
+        if to.weight or to.duplicates:
+            places[to.locality].append(to)
+    return [(_by_weight(own), sum(to.weight + to.duplicates for to in own)) for own in places.values()]
 
 
 def _closeness(endpoint: Endpoint, caller: Endpoint, labels: Sequence[str]) -> int:

@@ -80,6 +80,13 @@ class PeerWaypoints:
             return "an ingress gateway skips our waypoint, and would enter the peer's"
         return "our waypoint may not pass its waypoint" + (" by an alias" if is_alias else "")
 
+    def may_serve_subset(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> bool:
+        """Return whether a standby may serve a version that we lack: no request is relayed, or can circle."""
+        if self._would_relay(ctx, info, imported):
+            return False
+        has_both = info.service.has_waypoint and imported.service.waypoint
+        return not has_both or (self._may_bypass(ctx, info, imported) and host not in imported.aliases)
+
     def loses_policy(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether calls to a peer's service would skip a policy. *key* is any of its hostnames."""
         return self._has_outdated_grant(ctx, imported) or bool(

@@ -263,7 +263,9 @@ def _with_subset(peer: PeerMembers, subset: LabelSubset) -> PeerMembers:
     """Give the members of *subset* their `part`, or else the smallest weight: other requests get them too."""
     chosen = {member for member in peer.of(subset) if _is_possible(member.obstacle)}
     members = tuple(replace(to, weight=to.part or 1) if to in chosen else to for to in peer.members)
-    return replace(peer, members=members, rest=max(0, peer.rest - sum(to.part for to in chosen)))
+    rest = max(0, peer.rest - sum(to.part for to in chosen))
+    added = sum(1 for to in chosen if to.address and not to.part)
+    return replace(peer, members=members, rest=max(min(1, rest), rest - added))  # the peer keeps its share
 
 
 def _worst(*obstacles: Obstacle | None) -> Obstacle | None:

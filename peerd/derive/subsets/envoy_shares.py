@@ -128,8 +128,9 @@ class _Envoys:
     def _woken(self) -> list[PeerMembers]:
         """Return the standbys that get requests without a subset, because a subset needs their Pods."""
         shares = self._shares.get("", {})
-        standbys = (to for to in self._peers if not to.peer.weight and any(m.weight for m in to.members))
-        return [to for to in standbys if to.peer.cluster in shares]
+        stays_here = self._name.serves_locally and not (self._name.is_ordinary or self._name.is_mixed)
+        standbys = (to for to in self._peers if stays_here or not to.peer.weight)
+        return [to for to in standbys if to.peer.cluster in shares and any(m.weight for m in to.members)]
 
     def _omitted(self, policy: TrafficPolicy, caller: Locality) -> list[str]:
         """Return the peers that `distribute` leaves out, if a fail-over could give Envoys only these."""
@@ -152,16 +153,20 @@ class _Envoys:
 
     def _endpoints(self, subset_name: str) -> Iterator[Endpoint]:
         name, subset = self._name, self._subsets.get(subset_name)
-        of_pod = 1 + name.local_weights.in_envoys / max(1, count_healthy(name.local_endpoints))
+        weights, ready = name.local_weights, max(1, count_healthy(name.local_endpoints))
+        of_pod = 1 + weights.in_envoys / ready
+        duplicates = (weights.duplicates_in_subsets if subset else weights.duplicates) / ready
         for (labels, place), pods in self._local:
             if not subset or (
                 subset.selects(dict(labels)) and subset.area.has(place, name.cluster, self._network)
             ):
-                yield Endpoint(name.cluster, place, pods * of_pod)
+                yield Endpoint(name.cluster, place, pods * of_pod, duplicates=pods * duplicates)
         for each in self._peers:
+            # The whole Service has the entry of a Pod on our network both with and without its labels.
+            twice = {to.workload.uid for to in each.members if to.workload and to.weight and not subset}
             for member in each.of(subset) if subset else self._whole_service(each):
                 if member.weight:
-                    yield from self._of_member(each.peer, member)
+                    yield from self._of_member(each.peer, member, twice)
 
     def _whole_service(self, each: PeerMembers) -> list[Member]:
         """Return a peer's members, and its endpoints that are in no subset."""
@@ -174,10 +179,17 @@ class _Envoys:
         pods = [Member((), 1, weights[pod.uid], workload=pod) for pod in peer.pods if weights.get(pod.uid)]
         return pods + [to for to in each.members if to.workload and not weights.get(to.workload.uid)]
 
-    def _of_member(self, peer: PeerAssignment, member: Member) -> Iterator[Endpoint]:
+    def _of_member(self, peer: PeerAssignment, member: Member, twice: set[str]) -> Iterator[Endpoint]:
         if member.workload:
             weight = member.weight if can_be_heavy(self._name, peer) else 1
-            yield Endpoint(peer.cluster, member.workload.locality or Locality(), weight)
+            place, duplicates = member.workload.locality or Locality(), 0
+            if weight > 1 or not self._name.is_ordinary:
+                # istiod keeps an entry's locality apart from that of the mirrored Pod, which Envoy drops.
+                if self._name.is_ordinary:
+                    yield Endpoint(peer.cluster, place, 0, duplicates=1)
+                place = replace(place, subzone="entries")
+                duplicates = weight if member.workload.uid in twice and not member.labels else 0
+            yield Endpoint(peer.cluster, place, weight, duplicates=duplicates)
             return
         imported = peer.facts.imported
         capacity = imported.service.capacity if member.keeps_locality else ()

@@ -88,6 +88,8 @@ class SubsetObstacles:
             yield Obstacle(
                 f"it stands by while the Service has a ready Pod here: {cause}",
                 _OTHER_PROBLEMS,
+                allows_last_resort=waypoints.may_serve_subset(self._ctx, own, imported, self._host)
+                and not self._needs_whole_service_here(),
                 ends_in_failover=True,
             )
 
@@ -111,7 +113,7 @@ class SubsetObstacles:
         missing = frozenset(port for port in peer.envoy_ports if f"{self._host}:{port}" not in routed)
         owners = self._from_owner([route for route, _ in self._routes])
         # A global name's endpoint has all ports, and so has one that our waypoint uses by its grant.
-        needs_all = not name.is_ordinary if for_all else self._has_plain_ingress()
+        needs_all = not name.is_ordinary if for_all else bool(self._plain_ingress_routes())
         needed = missing if needs_all else {to.port for route, to in self._routes if route in owners}
         if missing == peer.envoy_ports or missing & needed:
             return WaypointWay(None, for_all)
@@ -125,7 +127,7 @@ class SubsetObstacles:
         """
         if not peer.facts.imported.service.waypoint or self._own is None:
             return ()
-        if self.skipping_routes(peer) and (self.waypoint_way(peer).way or not self._has_plain_ingress()):
+        if self.skipping_routes(peer) and (self.waypoint_way(peer).way or not self._plain_ingress_routes()):
             return ()
         return tuple(sorted(self._tables.exports.waypoint_identities(self._ctx, self._own)))
 
@@ -179,7 +181,7 @@ class SubsetObstacles:
                 "give the peer's waypoint a route to subsets with ready Pods, for this name and its ports."
                 " Its peerd must be newer than 0.9, and the name must be no alias",
                 # A route that skips our waypoint then fails either way.
-                allows_last_resort=not found.for_all and not self._has_plain_ingress(),
+                allows_last_resort=not found.for_all and not self._plain_ingress_routes(),
             )
 
     def _of_gateway(self, peer: PeerAssignment) -> Iterator[Obstacle]:
@@ -213,11 +215,16 @@ class SubsetObstacles:
         traffic = self._given.global_services.traffic
         return traffic.from_owner(self._ctx, self._own, routes) if self._own else routes
 
-    def _has_plain_ingress(self) -> bool:
-        """Return whether an ingress gateway skips our waypoint to call the Service without such a subset."""
+    def _needs_whole_service_here(self) -> bool:
+        """Return whether the owner's requests without a subset must avoid each endpoint of a standby."""
+        is_sticky = any(to.is_sticky and not to.subset for to in self._name.requests.policies)
+        return is_sticky or bool(self._from_owner(self._plain_ingress_routes()))
+
+    def _plain_ingress_routes(self) -> list[TrafficObject]:
+        """Return the ingress routes that skip our waypoint to call the Service without such a subset."""
         routes = self._ctx.find(self._given.global_services.traffic.ingress_routes, self._host)
         backends = ((route, to) for route in filter(self._skips_waypoint, routes) for to in route.backends)
-        return any(to.host == self._host and (route, to) not in self._routes for route, to in backends)
+        return [route for route, to in backends if to.host == self._host and (route, to) not in self._routes]
 
     def _skips_waypoint(self, route: TrafficObject) -> bool:
         """Return whether an ingress gateway or another Service's waypoint chooses a *route*'s endpoints."""
