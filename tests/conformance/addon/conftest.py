@@ -1,4 +1,4 @@
-"""`pytest tests/conformance/addon/test_recorded.py --record` needs PEERD_TEST_ISTIO. Review the diff."""
+"""With PEERD_TEST_ISTIO, run test_recorded.py or test_combinations.py with `--record`. Review the diff."""
 
 
 def pytest_addoption(parser):

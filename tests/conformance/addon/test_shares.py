@@ -4,99 +4,22 @@ A real istiod confirms the model. `PEERD_TEST_SITUATIONS=2000` draws more situat
 """
 
 import os
-from collections import Counter, defaultdict
-from fractions import Fraction
 
 import pytest
 from msgspec.structs import replace
 
 from peerd.derive.routing import steering_policies
-from peerd.model.address import Locality
 from peerd.model.routing import Health
 from peerd.model.steering import read_steering
 from peerd.publish.service_conditions import ROUTED, service_conditions
+from tests.conformance.addon.proxies import Callers, RealCallers
 from tests.conformance.addon.situations import CLUSTER, SERVICES, RandomMesh
 from tests.conformance.addon.wanted import Wish
 from tests.support.builders.drafts import EAST
-from tests.support.builders.kube_objects import SYSTEM
-from tests.support.oracles.beside import sent_by_istiod
-from tests.support.oracles.istiod_model.envoys import Envoys
-from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
-from tests.support.rigs.addon import FLAGS, mirrors
-from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod
-from tests.support.rigs.bare_istiod.callers import INGRESS, WAYPOINT, AskedIstiod, Question, used
-from tests.support.rigs.clusters import put
-from tests.support.rigs.drafted import StoredWithoutRoutes
-from tests.support.rigs.hop import HOP_IPS, choices
+from tests.support.rigs.bare_istiod import needs_istiod
 
 SEEDS = range(int(os.environ.get("PEERD_TEST_SITUATIONS", "200")) // SERVICES)
 CONFIRMED = range(200 // SERVICES)
-
-
-class Callers:
-    """Each cluster's share in per cent, by the model of istiod. Envoys are in zone a."""
-
-    def __init__(self, mesh):
-        objects = [put(tree["kind"], tree).object for tree in mesh.clusters.of_east()]
-        self._mesh, remotes = mesh, mirrors(mesh.east)
-        self._sites = {str(site.number): site.name for site in (EAST, *mesh.peers)}
-        self._envoys = Envoys(objects, remotes)
-        self._take(sent_by_istiod(objects, {}, EAST.name, FLAGS, remotes=remotes))
-
-    def _take(self, records):
-        self._records = defaultdict(dict)
-        for name, record in records.items():
-            self._records[record.namespace][name] = record
-
-    def of_pods(self, draft, host):
-        """Each zone makes equally many calls."""
-        if "waypoint" in draft.services[EAST]:
-            return self._by_cluster(host, self._of_envoy(draft, host, {}), envoy=True)
-        ztunnel = Ztunnel([*self._records[draft.name].values(), *self._records[SYSTEM].values()])
-        weights = Counter()
-        for zone in self._mesh.zones:
-            client = Client(EAST.network, cluster=EAST.name, locality=Locality(EAST.region, zone))
-            try:
-                weights.update(ztunnel.dialled(client, host, 80))
-            except RefusedError:
-                return {}
-        return self._by_cluster(host, weights, envoy=False)
-
-    def of_subset(self, situation):
-        host = situation.draft.host("app")
-        return self._by_cluster(host, self._of_envoy(situation.draft, host, situation.subset), envoy=True)
-
-    def _of_envoy(self, draft, host, subset):
-        records = self._records[draft.name]
-        return self._envoys.preferred(
-            records, records[f"{draft.name}/{host}"], 80, Locality(EAST.region, "a"), subset
-        )
-
-    def _by_cluster(self, host, weights, *, envoy):
-        shares = Counter()
-        for address, weight in weights.items():
-            ip, part = address.partition(":")[0], 100 * Fraction(weight) / sum(weights.values())
-            if ip not in HOP_IPS:
-                shares[self._sites[ip.split(".")[1] if ip.startswith("10.") else ip[-1]]] += part
-                continue
-            orders = choices(self._mesh.east, host, envoy=envoy)
-            for order, chosen in orders.items():
-                shares[order.split()[0]] += part * chosen / sum(orders.values())
-        return {cluster: float(share) for cluster, share in shares.items()}
-
-
-class RealCallers(Callers):
-    """The same by a real istiod."""
-
-    def __init__(self, mesh, istiod):
-        super().__init__(mesh)
-        self._answers = istiod.settled(mesh.drafts)
-        self._take(istiod.ztunnel())
-
-    def _of_envoy(self, _draft, host, subset):
-        question = Question(host, 80, "some", INGRESS) if subset else Question(host, 80, "", WAYPOINT)
-        paths = used(self._answers[question].paths, question.caller)
-        return {to.address: to.weight for to in paths if to.priority == min(path.priority for path in paths)}
 
 
 def hosts(draft):
@@ -186,11 +109,8 @@ def test_the_judge_notices_a_peerd_that_misreads_an_annotation(misreading, monke
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("seed", CONFIRMED)
 def test_a_real_istiod_confirms_the_model(seed, new_api_server, tmp_path):
-    mesh, api = RandomMesh(seed), new_api_server()
-    with ServedMirrors(mesh.east.mirrored) as served:
-        StoredWithoutRoutes(api).show([*mesh.clusters.of_east(), served.secret()])
-        with AskedIstiod(api, tmp_path) as istiod:
-            real = RealCallers(mesh, istiod)
+    mesh = RandomMesh(seed)
+    real = RealCallers(mesh, new_api_server(), tmp_path)
 
     def answers(callers):
         whole = {host: callers.of_pods(draft, host) for draft in mesh.drafts for host in hosts(draft)}

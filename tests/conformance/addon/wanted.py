@@ -46,6 +46,15 @@ class Wish:
             parts = self._nearest_pods(parts)
         return {site.name: 100 * part / sum(parts.values()) for site, part in parts.items()}
 
+    def shares_of(self, version):
+        """Return the same for a subset. Weights hold within it; otherwise each Pod keeps its weight."""
+        shares, parts = self.shares(), {}
+        for site in self._sites:
+            if site.name in shares and (pods := self._count(site, version)):
+                is_weighted = self._weights.get(site.name)
+                parts[site.name] = shares[site.name] * (1 if is_weighted else pods / len(self._pods[site]))
+        return {cluster: 100 * part / sum(parts.values()) for cluster, part in parts.items()}
+
     def exception(self):
         """Return why the calls may differ from `shares` by more than rounding, or None."""
         wanted = [site for site in self._sites if site != EAST and site.name in self.shares()]
@@ -73,9 +82,9 @@ class Wish:
             return Excuse("a partial drain does not know the callers' zones")
         return None
 
-    def tolerance(self, cluster):
+    def tolerance(self, cluster, version=""):
         """Return by how many points the share of *cluster* may be off."""
-        shares = self.shares()
+        shares = self.shares_of(version)
         called = [site for site in self._sites if site.name in shares]
         exact = max(1, shares.get(cluster, 0) / 10)
         is_whole = all(self._keeps(site) == 1 and len(self._pods[site]) >= self._min_ready for site in called)
@@ -85,7 +94,10 @@ class Wish:
         pods = 0 if is_whole else (len(called) - 1) / 2
         if not self._has_waypoint(EAST) and any(map(self._has_waypoint, self._draft.services)):
             pods += len(called) - 1
-        return exact + pods * shares[EAST.name] / len(self._pods[EAST])
+        return exact + pods * shares[EAST.name] / self._count(EAST, version)
+
+    def _count(self, site, version):
+        return sum(version in {"", pod.labels.get("version")} for pod in self._pods[site])
 
     def _healthiest(self):
         """Step 3: return the clusters of the best rank that has a ready Pod."""

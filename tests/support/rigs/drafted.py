@@ -44,7 +44,7 @@ class Drafted:
 
     def __init__(self, peers, **settings):
         settings["mode"] = RunMode.ADDON
-        self._peers = {
+        self.peers = {
             site: Cluster(site.name, [IstiodChange(SAFE), *gateway_with_hop()], **settings) for site in peers
         }
         self.east = Cluster(EAST.name, [istiods_of(RECORDED_ISTIO)], network=EAST.network, **settings)
@@ -62,8 +62,8 @@ class Drafted:
 
     def show(self, drafts, *everywhere):
         """Replace the objects of all clusters, and let them exchange summaries."""
-        for site, cluster in {EAST: self.east, **self._peers}.items():
-            old, new = self.trees[site], _by_key([*trees_of(site, drafts, self._peers), *everywhere])
+        for site, cluster in {EAST: self.east, **self.peers}.items():
+            old, new = self.trees[site], _by_key([*trees_of(site, drafts, self.peers), *everywhere])
             changed = [put(key[0], tree) for key, tree in new.items() if old.get(key) != tree]
             cluster.apply([*changed, *(gone(*key) for key in old if key not in new)])
             self.trees[site] = new
@@ -72,7 +72,10 @@ class Drafted:
             f"{name}.{d.name}" for d in drafts if d.has_routes for own in d.services.values() for name in own
         }
         self.east.apply(routed(f"{name}.mesh.internal") for name in sorted(names))
-        for site, peer in self._peers.items():
+        self.exchange()
+
+    def exchange(self):
+        for site, peer in self.peers.items():
             peer.pull(EAST.name, self.east)
             for exported in (peer.flat_exports, peer.segment_flat_exports):  # some fields are never sent
                 exported |= {uid: decode_address(address_payload(pod)) for uid, pod in exported.items()}

@@ -1,4 +1,4 @@
-"""The endpoints that istiod's Envoys use. The settings of DestinationRules are left out."""
+"""The endpoints that istiod's Envoys use."""
 
 from collections import Counter, defaultdict
 from fnmatch import fnmatchcase
@@ -9,6 +9,7 @@ from peerd.model.address import Locality, Mode, Workload, WorkloadStatus, ip_tex
 from peerd.model.generated import SECOND_PREFIX
 from peerd.model.kube.core import Pod, Service
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
+from tests.support.oracles.istiod_model.destination_rules import grouped
 from tests.support.oracles.istiod_model.objects import Held
 from tests.support.oracles.istiod_model.remote_clusters import NETWORK, host_of
 
@@ -64,22 +65,23 @@ class Envoys:
 
     def preferred(self, records, service, port, place, subset=None):
         """Return the endpoints of the best priority, for a waypoint or an ingress gateway in *place*."""
+        groups = self.groups(records, service, port, place, subset or {}, policy={})
+        best = min((group.priority for group in groups), default=0)
+        return _kept(member for group in groups if group.priority == best for member in group.members)
+
+    def groups(self, records, service, port, place, subset, *, policy):
+        """Return all that such an Envoy gets for the labels of a *subset*, with this traffic *policy*."""
         host = service.hostname
-        every = (*self._endpoints[host, port], *self._ours(records, service, host, port))  # entries first
-        endpoints = [endpoint for endpoint in every if endpoint.has(subset or {})]
-
-        def closeness(endpoint):
-            theirs = endpoint.network or self._held.network, *endpoint.locality.split("/")
-            ours = self._held.network, place.region, place.zone
-            return sum(theirs[:depth] == ours[:depth] for depth in (1, 2, 3))
-
-        if endpoints and service.load_balancing and service.load_balancing.mode is Mode.FAILOVER:
-            best = max(map(closeness, endpoints))
-            endpoints = [endpoint for endpoint in endpoints if closeness(endpoint) == best]
-        return self._kept(endpoints, sidecar=False)
+        ours = self._ours(records, service, host, port)
+        every = (*self._endpoints[host, port], *ours, *self._repeated(host, ours))
+        listed = self._listed([endpoint for endpoint in every if endpoint.has(subset)], sidecar=False)
+        labels = {NETWORK: self._held.network, **dict(zip(_PLACE, (place.region, place.zone), strict=True))}
+        prefers = service.load_balancing and service.load_balancing.mode is Mode.FAILOVER
+        return grouped(listed, policy, _text(place), labels, [*labels] if prefers else [])
 
     def remote(self, host, port, *, sidecar):
-        return self._kept(self._endpoints[host, port], sidecar=sidecar)
+        listed = self._listed(self._endpoints[host, port], sidecar=sidecar)
+        return _kept((to.address, to.weight) for to in listed)
 
     def _ours(self, records, service, host, port):
         return [
@@ -99,21 +101,37 @@ class Envoys:
             if entry.service.endswith(f"/{host}") and to.service_port == port
         ]
 
-    def _kept(self, endpoints, *, sidecar):
-        """Istiod sends each locality apart, in sort order. Envoy keeps the first of two equal addresses."""
-        kept = {}
+    def _repeated(self, host, pods):
+        """Yield the Service's WorkloadEntries for our *pods*. They add only to their locality's weight."""
+        own, by_ip = self._services.get(host), {pod.address.rpartition(":")[0]: pod for pod in pods}
+        for entry in self._held.all(WorkloadEntry) if own and own.spec.selector else ():
+            pod, labels = by_ip.get(entry.spec.address), entry.metadata.labels
+            if pod and own.spec.selector.items() <= labels.items():
+                yield pod._replace(labels=labels, weight=entry.spec.weight or 1)
+
+    def _listed(self, endpoints, *, sidecar):
+        """Istiod sends each locality apart, in sort order. A gateway stands for the endpoints behind it."""
         for locality in sorted({endpoint.locality for endpoint in endpoints}):
-            gateways, behind = Counter(), Counter()
+            gateways, behind, seen = Counter(), Counter(), set()
             for to in (endpoint for endpoint in endpoints if endpoint.locality == locality):
                 if to.network in {"", self._held.network}:
-                    kept.setdefault(to.address, to.weight)
+                    if to.cluster == "east" or to.address not in seen:  # a mirror's slices give it only once
+                        yield to._replace(labels=to.labels | {NETWORK: self._held.network})
+                    seen.update([to.address] * (to.cluster != "east"))
                 elif not sidecar or to.labels.get(_TLS_MODE) == "istio":
                     behind[to.network, tuple(to.clusters)] += to.weight
             for (network, clusters), weight in behind.items():
                 ways = [way for c in clusters for way in c.ways_of_envoys(network, sidecar=sidecar)]
                 gateways.update({way: Fraction(weight, len(ways)) for way in ways})
-            kept = dict(gateways) | kept
-        return kept
+            yield from (_Endpoint(way, "", locality, {}, weight, []) for way, weight in gateways.items())
+
+
+def _kept(members):
+    """Envoy keeps the first of two equal addresses."""
+    kept = {}
+    for address, weight in members:
+        kept.setdefault(address, weight)
+    return kept
 
 
 def _text(locality):

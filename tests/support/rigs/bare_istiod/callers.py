@@ -13,6 +13,7 @@ from peerd.model.address import Locality, Service, Workload, ip_text
 from peerd.model.resource import CLUSTER, ENDPOINT
 from tests.support.builders.drafts import EAST, Draft
 from tests.support.builders.kube_objects import SYSTEM
+from tests.support.oracles.istiod_model.destination_rules import Group
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Target, Ztunnel
 from tests.support.rigs.bare_istiod.envoys import upstream
 from tests.support.rigs.bare_istiod.istiod import Istiod
@@ -47,6 +48,7 @@ class Answer(NamedTuple):
 
     paths: tuple[Path, ...] = ()
     settings: Any = None
+    groups: tuple[Group, ...] = ()  # an Envoy's paths again, by locality
 
 
 def used(paths: Iterable[Path], caller: str) -> list[Path]:
@@ -111,11 +113,16 @@ class AskedIstiod(Istiod):
             assignment = config.load_assignment
             if name in payloads:
                 assignment = ClusterLoadAssignment.FromString(payloads[name])
-            paths = tuple(_paths_of_envoy(config, assignment, clusters))
+            paths, groups = [], []
+            is_weighted = config.common_lb_config.HasField("locality_weighted_lb_config")
+            for group in assignment.endpoints:
+                paths += (own := list(_paths_of_envoy(config, group, clusters)))
+                weight = group.load_balancing_weight.value if is_weighted else None
+                groups.append(Group(group.priority, weight, tuple((to.address, to.weight) for to in own)))
             config.ClearField("transport_socket_matches")  # the paths tell what these mean
             config.ClearField("transport_socket")
             subset = subset.partition("/")[2] if caller == WAYPOINT else subset
-            yield Question(host, int(port), subset, caller), Answer(paths, config)
+            yield Question(host, int(port), subset, caller), Answer(tuple(paths), config, tuple(groups))
 
 
 def about(drafts: Sequence[Draft], answers: dict[Question, Answer]) -> dict[Question, Answer]:
@@ -128,15 +135,14 @@ def about(drafts: Sequence[Draft], answers: dict[Question, Answer]) -> dict[Ques
     }
 
 
-def _paths_of_envoy(config: Any, assignment: Any, clusters: dict[str, Any]) -> Iterator[Path]:
-    for group in assignment.endpoints:
-        for member in group.lb_endpoints:
-            alone = ClusterLoadAssignment(endpoints=[{"locality": group.locality, "lb_endpoints": [member]}])
-            (to,) = upstream(config, alone, clusters).endpoints
-            labels = dict(member.metadata.filter_metadata["istio"].items()).get("workload", "")
-            if to.healthy:
-                details = f"{to.locality} {labels}"
-                yield Path(to.address, to.weight, to.way, frozenset(to.identities), group.priority, details)
+def _paths_of_envoy(config: Any, group: Any, clusters: dict[str, Any]) -> Iterator[Path]:
+    for member in group.lb_endpoints:
+        alone = ClusterLoadAssignment(endpoints=[{"locality": group.locality, "lb_endpoints": [member]}])
+        (to,) = upstream(config, alone, clusters).endpoints
+        labels = dict(member.metadata.filter_metadata["istio"].items()).get("workload", "")
+        if to.healthy:
+            details = f"{to.locality} {labels}"
+            yield Path(to.address, to.weight, to.way, frozenset(to.identities), group.priority, details)
 
 
 def of_ztunnels(records: Iterable[Service | Workload]) -> Iterator[tuple[Question, Answer]]:
