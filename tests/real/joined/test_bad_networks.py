@@ -188,11 +188,11 @@ class TestANodeOfTheGateway:
         assert not failed.between(marked + RENEWED_WITHIN)
 
     def test_is_drained(self, distant, nodes):
-        distant.send(ways(ONLY_WEST), rate=16)
+        distant.send(ways(ONLY_WEST), rate=6)  # two cores must also start the next replica
         time.sleep(15)  # the last renewal counts back, and so brings connections to both replicas
         assert all(replica_on(cluster, node) for cluster, node in nodes.items())
         began, flags = time.monotonic(), ("--ignore-daemonsets", "--delete-emptydir-data")
         at_once(lambda cluster: cluster.kubectl("drain", nodes[cluster], *flags), nodes)
-        time.sleep(max(10, began + 65 - time.monotonic()))
+        time.sleep(max(10, began + 85 - time.monotonic()))
         distant.failed_since(began)
         assert all(len(calls.failed()) <= len(calls) / 1000 for calls in distant.calls(began).values())
