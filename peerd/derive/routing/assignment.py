@@ -109,6 +109,11 @@ class NameFacts(Record, frozen=True):
         return any(policy.detects_outliers for policy in self.requests.policies)
 
     @property
+    def distributes(self) -> bool:
+        """Whether `localityLbSetting.distribute` applies to a subset or port that is in use."""
+        return any(policy.locality and policy.locality.distribute for policy in self.requests.policies)
+
+    @property
     def puts_gateways_last(self) -> bool:
         """Whether Envoys call a gateway without a locality only after they have ejected the local Pods."""
         regions = {pods.locality.region for pods in self.local_endpoints} - {""}
@@ -241,6 +246,11 @@ class PeerAssignment(Record, frozen=True):
     def ready_pods(self) -> int:
         """The number of ready Pods that the peer announces, whether it gets calls or not."""
         return count_healthy(self.facts.imported.service.capacity)
+
+    @property
+    def is_rounded_away(self) -> bool:
+        """Whether steering gives the peer a share, but that is too small for the weight 1."""
+        return bool(self.route.part and self.pods) and not self.weight
 
     @property
     def envoys_lack_family(self) -> str:

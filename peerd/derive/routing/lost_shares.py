@@ -18,7 +18,7 @@ _TOLERANCE = 0.03
 
 
 class LostShares:
-    """Keeps at most one warning for each steered hostname in `diagnostics`."""
+    """Keeps at most two warnings for each steered hostname: about its shares, and about its standby."""
 
     def __init__(
         self,
@@ -37,18 +37,25 @@ class LostShares:
         assignment = ctx.same(self._assignments)
         if assignment is None or (plan := assignment.name.plan) is None:
             return {}
-        problem = next(self._problems(ctx, key.partition("/")[2], policy, assignment, plan), None)
-        return keyed([problem], problem.code) if problem else {}
+        scoped = ctx.get(self._given.global_services.scoped, policy.service)
+        place = scoped.info.where if scoped else f"Service/{policy.service}", policy.steering.field
+        problem = next(self._problems(place, key.partition("/")[2], policy, assignment, plan), None)
+        found = keyed([problem], problem.code) if problem else {}
+        if cause := _why_errors_move_nothing(assignment, plan):
+            rule = next(to.rule for to in assignment.name.requests.policies if to.detects_outliers)
+            found |= keyed([SteeringProblem.NoFailoverOnErrors(*place, rule, *cause)])
+        return found
 
     def _problems(
-        self, ctx: Context, host: str, policy: SteeringPolicy, assignment: LoadAssignment, plan: SteeringPlan
+        self,
+        place: tuple[str, str],
+        host: str,
+        policy: SteeringPolicy,
+        assignment: LoadAssignment,
+        plan: SteeringPlan,
     ) -> Iterator[Diagnostic]:
         """Yield the reasons, the strongest first. addon_limits.py reports a traffic distribution."""
-        name, scoped = assignment.name, ctx.get(self._given.global_services.scoped, policy.service)
-        place = scoped.info.where if scoped else f"Service/{policy.service}", policy.steering.field
-        if cause := _why_errors_move_nothing(assignment, plan):
-            rule = next(to.rule for to in name.requests.policies if to.detects_outliers)
-            yield SteeringProblem.NoFailoverOnErrors(*place, rule, *cause)
+        name = assignment.name
         if not plan.weighted:
             return
         if rule := _prefers_zone(name):
@@ -73,10 +80,12 @@ def _why_errors_move_nothing(assignment: LoadAssignment, plan: SteeringPlan) -> 
     """Return why Envoys with outlier detection have no standby behind our Pods, and what would help."""
     name = assignment.name
     waiting = [to for to in assignment.peers if to.link in plan.after_local and to.envoy.is_eligible]
-    if not waiting or not name.detects_outliers or any(to.envoy.weight for to in assignment.peers):
+    if not name.detects_outliers or any(to.envoy.weight for to in assignment.peers):
         return None
+    if any(to.is_rounded_away and to.envoy.is_eligible and to.has_room for to in assignment.peers):
+        return "its share is rounded to 0", "give it a larger share, or run more Pods here"
     if all(plan.routes[to.link].route.reason is Reason.NO_WEIGHT for to in waiting):
-        return None  # the first step of a weighted rollout
+        return None  # there is no standby, or this is the first step of a weighted rollout
     if all(to.is_direct for to in waiting):
         return "it is on our network", "use the traffic distribution PreferClose in place of the annotation"
     if all(policy.puts_gateways_last for policy in name.requests.policies):

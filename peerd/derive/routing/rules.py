@@ -243,10 +243,12 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
         plan.standbys if plan else {peer.link for peer in peers if peer.has_lower_priority and peer.pods}
     )
     standbys = set(waiting if may_eject or (is_unnoticed and name.attached_rules) else ())
-    if plan and plan.after_local and is_unnoticed and name.serves_locally:
-        standbys = {
-            to.link for to in peers if to.link in plan.after_local and not (to.is_direct or to.weight)
-        }
+    rules = name.traffic_rules or name.attached_rules
+    if local_pods and not (plan or is_unnoticed or any(to.detects_outliers or to.areas for to in rules)):
+        standbys = set()  # a locality setting alone ejects no Pod
+    if plan and (plan.after_local or not total) and is_unnoticed and name.serves_locally:
+        waiting = plan.after_local or {to.link for to in peers if to.is_rounded_away}
+        standbys = {to.link for to in peers if to.link in waiting and not (to.is_direct or to.weight)}
     factor = max(1, _BEFORE_STANDBYS // total) if standbys and not local_pods else 1
     in_use = (
         peer for peer in peers if peer.envoy.sidecar_pods and (may_eject or not peer.has_lower_priority)
@@ -350,11 +352,13 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
         """Return the weights, locality and network settings of a peer's WorkloadEntry."""
         by_hop = peer.facts.can_use_hop and peer.facts.uses_hop  # no switched network leads to the hop
         weight, if_healthy = entry_weight(peer, peer.route), peer.facts.route_if_healthy
+        hides_locality = bool(plan or (lower_priority and not name.is_mixed))
+        if name.distributes and peer.weight:
+            hides_locality = False  # `distribute` would drop the entry, which is right only for a standby
         return EntryAssignment(
             weight=weight,
             weight_if_healthy=weight if if_healthy == peer.route else entry_weight(peer, if_healthy),
-            keeps_locality=not (plan or peer.hop.balances or (lower_priority and not name.is_mixed))
-            and not peer.envoy.is_for_errors,
+            keeps_locality=not (hides_locality or peer.hop.balances or peer.envoy.is_for_errors),
             is_switched=bool(peer.hop.bypass_reason) if by_hop else len(peers) > 1,
             is_selected=name.is_mixed or not name.serves_locally,
         )

@@ -32,6 +32,7 @@ from peerd.model.routing import Reason
 
 _TOLERANCE = 0.05  # of a cluster's share
 _NEGLIGIBLE = 0.005  # of all requests
+_HEALTHY = Reason.SERVING, Reason.STANDBY, Reason.NO_WEIGHT, Reason.FEW_READY
 _Found = tuple[LoadAssignment, dict[str, Diagnostic]]
 
 
@@ -96,7 +97,7 @@ class _Envoys:
                 cause = f"{_author(policy)} distributes no requests to the localities of {some_of(left_out)}"
                 return replace(whole, cut_off=f"waypoints and gateways have no endpoint, because {cause}")
         # Unless somebody has set the shares, numbers would only change the status with each Pod.
-        is_set = name.plan or _distributes(whole) or any(to.route.part for to in whole.routes)
+        is_set = name.plan or name.distributes or any(to.route.part for to in whole.routes)
         has_numbers = bool(is_set or self._woken())
 
         def differs(real: Fractions) -> bool:
@@ -118,6 +119,11 @@ class _Envoys:
             subsets = {f"subset {s.name}" for s in named for to in woken if any(m.weight for m in to.of(s))}
             clusters = some_of(to.peer.cluster for to in woken)
             yield SubsetProblem.StandbyGetsOtherRequests(where, ATTACHED_FIELD, some_of(subsets), clusters)
+        if stuck := next(filter(self._lacks_standby, self._policies.values()), None):
+            which = f"subset {stuck.subset}" if stuck.subset else "the Service"
+            cause = f"no Pod here serves {which}, and waypoints and gateways have only one peer for it"
+            remedy = "give a second peer a weight, or remove the steering annotations"
+            yield SteeringProblem.NoFailoverOnErrors(where, ATTACHED_FIELD, stuck.rule, cause, remedy)
         for policy in self._name.requests.policies:
             if omitted := max((self._omitted(policy, caller) for caller in self._callers), key=len):
                 yield SteeringProblem.DistributeOmitsPeers(
@@ -131,6 +137,26 @@ class _Envoys:
         stays_here = self._name.serves_locally and not (self._name.is_ordinary or self._name.is_mixed)
         standbys = (to for to in self._peers if stays_here or not to.peer.weight)
         return [to for to in standbys if to.peer.cluster in shares and any(m.weight for m in to.members)]
+
+    def _lacks_standby(self, policy: TrafficPolicy) -> bool:
+        """Return whether Envoys that eject their only peer lack another one that could answer.
+
+        lost_shares.py reports the same for Envoys that have only our Pods.
+        """
+        if not (policy.detects_outliers and self._name.is_steered):
+            return False
+        endpoints, subset = list(self._endpoints(policy.subset)), self._subsets.get(policy.subset)
+        if any(to.cluster == self._name.cluster for to in endpoints):
+            return False
+        if shares := fixed_shares(policy, self._callers[0], prefers_close=self._prefers_close):
+            endpoints = [to for to in endpoints if any(is_within(to.locality, area) for area, _ in shares)]
+        known = {to.cluster for to in endpoints}
+        others = (
+            to for to in self._peers if to.peer.cluster not in known and to.peer.route.reason in _HEALTHY
+        )
+        return len(known) == 1 and any(
+            any(member.pods for member in to.of(subset)) if subset else to.peer.ready_pods for to in others
+        )
 
     def _omitted(self, policy: TrafficPolicy, caller: Locality) -> list[str]:
         """Return the peers that `distribute` leaves out, if a fail-over could give Envoys only these."""
@@ -196,7 +222,9 @@ class _Envoys:
         places = [(fill_locality(to.locality, imported.origin.locality), to.healthy) for to in capacity]
         if not (peer.status.splitting_rule and places) or member.address:
             main = main_locality(places)
-            places = [(main if _distributes(self._whole) else Locality(main.region), 1)]
+            if imported.service.may_serve_http or self._name.detects_outliers:
+                main = replace(main, subzone="gateway")  # apart from the Pods of its zone (spreading.py)
+            places = [(main if self._name.distributes else Locality(main.region), 1)]
         yield from (
             Endpoint(peer.cluster, to, member.weight / len(places), is_gateway=True) for to, _ in places
         )
@@ -221,15 +249,9 @@ def _may_differ(whole: LoadAssignment) -> bool:
         return False
     is_called = name.requests.subsets or any(rule.distributes for rule in name.attached_rules)
     has_rule = any(to.locality and not to.locality.is_of_mesh for to in name.requests.policies)
-    has_cause = (
-        name.plan or name.has_named_subsets or name.detects_outliers or has_rule or _distributes(whole)
-    )
+    has_cause = name.plan or name.has_named_subsets or name.detects_outliers or has_rule or name.distributes
     has_local = name.local_endpoints or name.subsets or not name.serves_locally  # or else we do not know them
     return bool(whole.peers and is_called and has_cause and has_local)
-
-
-def _distributes(whole: LoadAssignment) -> bool:
-    return any(to.locality and to.locality.distribute for to in whole.name.requests.policies)
 
 
 def _is_in_envoys(peer: PeerAssignment) -> bool:

@@ -6,6 +6,7 @@ from tests.support.oracles.istiod_model.destination_rules import covers
 from tests.support.rigs.bare_istiod.callers import INGRESS, WAYPOINT, ZTUNNEL
 
 _LACKS_PEER, _NO_ENDPOINT = ("SubsetLacksPeer",), ("SubsetHasNoEndpoint",)
+_NO_STANDBY = ("NoFailoverOnErrors",)
 
 
 def _locality(policy):
@@ -71,11 +72,13 @@ class Excuses:
         if self._features.keys().isdisjoint({"weights", "failover", "min-ready"}):
             return
         if case.pods(EAST) and not case.pods(EAST, self._request.subset):
-            yield Excuse("beside our Pods, a version that we lack has no second standby for errors")
+            yield Excuse(
+                "beside our Pods, a version that we lack has no second standby for errors", _NO_STANDBY
+            )
         if case.is_direct(self._peer) and not case.pods(EAST):
-            yield Excuse("a steered peer on our network has no standby for errors")
+            yield Excuse("a steered peer on our network has no standby for errors", _NO_STANDBY)
         elif case.is_direct(self._peer) or not all(_prefers_near(case.policy(to)) for to in by_envoys):
-            yield Excuse("a standby would get requests before any error", ("NoFailoverOnErrors",))
+            yield Excuse("a standby would get requests before any error", _NO_STANDBY)
 
     def other_shares(self):
         features, request = self._features, self._request

@@ -10,7 +10,7 @@ from random import Random
 
 from tests.conformance.addon.situations import SERVICES
 
-RARE = "rare"
+RARE, MENDED = "rare", "mended"
 ROUND = 10
 """So many meshes in a row have each pair of values."""
 
@@ -56,6 +56,8 @@ def drawn(seed):
     """Return the combinations of one mesh. They share its gateway."""
     if seed == RARE:
         return _rare()
+    if seed == MENDED:
+        return _mended()
     number, mesh = divmod(seed, ROUND)
     return _round(number)[mesh]
 
@@ -72,6 +74,33 @@ def _rare():
         flat | {"name": "global", "their zone": "a", "subsets": "by version", "route": "v1"},
     )
     return [_completed(usual | features, Random(0)) for features in rare]
+
+
+def _mended():
+    """These broke a law once, and need more features than a round draws together."""
+    weighted = {"weights": "east=90,PEER=10", "waypoints": "only ours", "outliers": "rule"}
+    zones, v1 = {"locality": "our zones"}, {"subsets": "repeat the selector", "route": "v1"}
+    by_global_name = weighted | {"name": "global"}
+    rounded_away = by_global_name | v1 | {"our Pods": "one"}
+    two_peers = {"second peer": "south", "waypoints": "only ours"}
+    ordered = two_peers | {"failover": "PEER", "outliers": "rule"}
+    beside_us = {"peer": "near", "waypoints": "only theirs", "their zone": "a", "our Pods": "one"}
+    mended = (
+        by_global_name | zones | {"weights": "east=0,PEER=100", "subsets": "by version", "route": "v1"},
+        by_global_name | {"locality": "both regions", "peer": "north", "waypoints": "none"},
+        by_global_name | zones | two_peers | {"our Pods": "none"},
+        zones | two_peers | {"name": "global", "our Pods": "none", "distribution": "PreferRegion"},
+        ordered | {"name": "global", "our Pods": "none", "locality": "both regions"},
+        rounded_away,
+        rounded_away | {"our Pods": "three versions", "weights": "east=99,PEER=1"},
+        rounded_away | {"locality": "off"},
+        rounded_away | zones | ordered,
+        weighted | zones | beside_us,
+        {"distribution": "PreferRegion", "peer": "north", "locality": "off", "our Pods": "one"},
+        ordered | {"peer": "near", "our Pods": "none"},
+        ordered | {"route": "canary", "their Pods": "a canary"},
+    )
+    return [_completed(features, Random(0)) for features in mended]
 
 
 @cache

@@ -33,7 +33,7 @@
   team-14 waypoint: east v1 0.4975 + west v1 74.63 + west v2 24.88
   team-14 waypoint v2: west v2 100
   team-15 ztunnel: east v1,v2,v3 50 + north waypoint v1,v2 50
-  team-15 ingress: east v1 33.33 + east v2 33.33 + east v3 33.33
+  team-15 ingress: east v1 23.33 + east v2 23.33 + east v3 23.33 + north waypoint v1,v2 30
   team-16 waypoint: east v1 100
   team-17 ztunnel: east v1 22.5 + west v1,v2 77.5
   team-17 ingress: east v1 80 + west v1,v2 20
@@ -85,3 +85,20 @@ rare:
   team-2 waypoint v2: east v2 94.29 + near v2 5.714
   team-3 waypoint v1: east v1 84.21 + near v1 15.79
   team-4 waypoint v1: east v1 90 + near v1 10
+mended:
+  team-0 waypoint v1: east v1 80 + west v1 20
+  team-1 ztunnel: east v1 90 + north v1 10
+  team-1 ingress: east v1 70 + north v1 30
+  team-2 waypoint: west v1 100
+  team-3 waypoint: west v1 100
+  team-4 waypoint: west v1 100
+  team-5 waypoint v1: east v1 100, then west v1 100
+  team-6 waypoint v1: east v1 100, then west v1 100
+  team-7 waypoint v1: east v1 100
+  team-8 waypoint v1: east v1 100
+  team-9 ztunnel: east v1 90 + near waypoint v1 10
+  team-9 ingress: east v1 93.83 + near waypoint v1 6.173
+  team-10 waypoint: east v1 100
+  team-11 waypoint: near v1 100
+  team-12 waypoint v1: east v1 100, then west v1 100
+  team-12 waypoint v2: west v2 100

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.conformance.addon.combined import Combination, CombinedMesh
-from tests.conformance.addon.features import FEATURES, RARE, ROUND, drawn, is_possible
+from tests.conformance.addon.features import FEATURES, MENDED, RARE, ROUND, drawn, is_possible
 from tests.conformance.addon.followed import follow
 from tests.conformance.addon.laws import Judge
 from tests.conformance.addon.proxies import Callers, RealCallers
@@ -21,7 +21,7 @@ from tests.support.builders.drafts import EAST, WEST
 from tests.support.rigs.bare_istiod import needs_istiod
 
 SEEDS = range(ROUND, ROUND + int(os.environ.get("PEERD_TEST_COMBINATIONS", "0")) // SERVICES) or range(ROUND)
-CONFIRMED = 0, 1, RARE
+CONFIRMED = 0, 1, RARE, MENDED
 VALUES = [(name, value) for name, values in FEATURES.items() for value in values]
 RECORDED = Path(__file__).with_name("recorded_combinations.yaml")
 HEADER = """\
@@ -81,6 +81,20 @@ def test_the_judge_notices_proxies_with_wrong_endpoints():
         assert fault in {text.partition(":")[0] for text in Judge(mesh, spoilt, each).faults()}
 
 
+def test_a_farther_peer_that_stays_for_errors_still_gets_unwanted_requests_without_locality():
+    """This fault is open: without that endpoint, the first law would break. `Routed` must tell the truth."""
+    features = {"distribution": "PreferRegion", "peer": "north", "outliers": "rule", "locality": "off"}
+    mesh = CombinedMesh([features])
+    faults = Judge(mesh, Callers(mesh), *mesh.combinations).faults()
+    assert [text.partition(":")[0] for text in faults] == ["unwanted shares"]
+
+
+@pytest.mark.parametrize("features", [{"second peer": "south"}, {"peer": "near", "second peer": "dead"}])
+def test_no_warning_asks_for_a_standby_that_envoys_have_or_that_is_dead(features):
+    usual = {"failover": "PEER", "outliers": "rule", "our Pods": "none", "waypoints": "only ours"}
+    assert CombinedMesh([usual | features]).east.codes("Service/team-0/app") == []
+
+
 @needs_istiod
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("seed", CONFIRMED)
@@ -93,7 +107,7 @@ def test_a_real_istiod_confirms_the_model(seed, new_api_server, tmp_path, pytest
     assert answers(mesh, Callers(mesh)) == real
 
 
-@pytest.mark.parametrize("seed", [*SEEDS, RARE])
+@pytest.mark.parametrize("seed", [*SEEDS, RARE, MENDED])
 def test_the_laws_hold_by_a_model_that_gives_the_recorded_answers(seed):
     mesh = CombinedMesh(drawn(seed))
     callers = Callers(mesh)
