@@ -38,7 +38,7 @@ def with_shares(
     name: NameFacts, peers: Sequence[PeerMembers], local: Mapping[LabelSubset, int]
 ) -> list[PeerMembers]:
     """Return the *peers* with their final weights. *local* has the number of our Pods in each subset."""
-    peers = [_for_errors(to) if to.peer.envoy.is_for_errors else to for to in peers]
+    peers = [_for_errors(to) if _awaits_errors(name, to.peer) else to for to in peers]
     used, ready = name.requests.subsets, count_healthy(name.local_endpoints)
     if not (name.plan and name.plan.weighted and used) or "" in used or (ready and not local):
         return peers
@@ -57,6 +57,12 @@ def with_shares(
             parts[subset] = min(1, max(1 / len(subsets), _FINE_ENOUGH / total))
     changed = {to.peer.link: _divide(name, to, parts, local) for to in called if can_be_heavy(name, to.peer)}
     return [changed.get(to.peer.link, to) for to in peers]
+
+
+def _awaits_errors(name: NameFacts, peer: PeerAssignment) -> bool:
+    """Return whether Envoys have a standby for outlier detection, also by the entry of a global name."""
+    has_entry = peer.envoy.entry and name.plan and peer.link in name.plan.standbys
+    return peer.envoy.is_for_errors or bool(has_entry and name.detects_outliers and envoy_weight(name, peer))
 
 
 def _for_errors(peer: PeerMembers) -> PeerMembers:

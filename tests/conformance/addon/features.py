@@ -99,6 +99,7 @@ def _mended():
         {"distribution": "PreferRegion", "peer": "north", "locality": "off", "our Pods": "one"},
         ordered | {"peer": "near", "our Pods": "none"},
         ordered | {"route": "canary", "their Pods": "a canary"},
+        ordered | v1 | {"name": "global", "our Pods": "none", "their Pods": "three versions"},
     )
     return [_completed(features, Random(0)) for features in mended]
 

@@ -102,3 +102,4 @@ mended:
   team-11 waypoint: near v1 100
   team-12 waypoint v1: east v1 100, then west v1 100
   team-12 waypoint v2: west v2 100
+  team-13 waypoint v1: south v1 0.009599 + west v1 99.99
