@@ -71,11 +71,15 @@ def _wanted_by(world, name, caller, calls):
         # Each peer may be half a Pod off.
         slack = (len(wanted) - 1) / 2 / max(1, len(_ready(world, "east", name)))
     if caller == "Envoys" and app.subsets == "routed" and calls:
-        # A subset's last resort gets other requests too, with the weight 1 for each address.
-        lacking = set(SUBSETS).difference(_versions(world, "east", name))
-        theirs = [version for version in _versions(world, "west", name) if version in lacking]
-        slack += len(theirs if _is_direct(world, "west", name) else set(theirs)) / calls.total()
+        slack += _last_resorts(world, name) / calls.total()
     return wanted, slack
+
+
+def _last_resorts(world, name):
+    """Return what the versions that east lacks may add to west's weight: 1 for each address."""
+    lacking = set(SUBSETS).difference(_versions(world, "east", name))
+    theirs = [version for version in _versions(world, "west", name) if version in lacking]
+    return len(theirs if _is_direct(world, "west", name) else set(theirs))
 
 
 def _judge(world, name, calls, wanted, slack=0.0):
@@ -98,7 +102,10 @@ def _judge_own_pods(world, name, calls):
 
 
 def _judge_subset(world, name, version, whole, calls):
-    """A Pod weighs as in the *whole* Service, rounded. North announces no versions, so it is in no subset."""
+    """Weights hold within a subset. Without them, a Pod weighs as in the *whole* Service, rounded.
+
+    North announces no versions, so it is in no subset.
+    """
     ours, theirs = (
         [pod for pod in _ready(world, at, name) if world.pods[pod].version == version]
         for at in ("east", "west")
@@ -110,9 +117,11 @@ def _judge_subset(world, name, version, whole, calls):
     elif any(calls[pod] != whole[pod] for pod in ours):
         yield "gives our Pods other weights than the whole Service does"
     elif ours and theirs:
-        wanted = _by_cluster(world, whole)["west"] * len(theirs) / len(_ready(world, "west", name))
+        at, pods = ("east", ours) if world.apps[name].weights.get("west") else ("west", theirs)
+        wanted = _by_cluster(world, whole)["west"] * len(pods) / len(_ready(world, at, name))
         # On our network, each Pod is rounded by itself.
         rounding = len(theirs) if _is_direct(world, "west", name) else 1
+        rounding += _last_resorts(world, name) if at == "east" else 0
         if abs((found := _by_cluster(world, calls)["west"]) - wanted) > rounding - 1e-9:
             yield f"gives west the weight {found:.1f}, not {wanted:.1f}"
 
