@@ -23,6 +23,7 @@ from peerd.model.federation import (
     PeerInfo,
 )
 from peerd.model.forms import Form
+from peerd.model.pod_groups import SubsetWays
 from peerd.model.private_networks import PrivateNetwork
 from peerd.model.protection import Enforcement, Protection
 from peerd.model.record import Record
@@ -91,8 +92,10 @@ _FORMS: dict[type[Record], dict[str, Form | None]] = {
         "routed_hosts": _LONG,
         "enforcement": None,
         "route_parents": None,
+        "subset_ways": None,
     },
     Enforcement: {"foreign_waypoints": _LONG},
+    SubsetWays: {"by_route": _LONG},
     Workload: {
         "uid": _LONG,
         "name": forms.OBJECT,
