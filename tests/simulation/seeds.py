@@ -220,6 +220,10 @@ async def _play(world, plan, without):
     await world.start()
     events = rollout_events if plan.has_rollouts else addon_events
     (events.populate if plan.addons else _populate)(world, Random(f"{plan.seed}/setup"))
+    if plan.lone_fault == "packet loss":  # otherwise the lossy peer may have no calls to lose
+        for name in world.clusters:
+            world.put_service(name, NAMES[0], TAKEOVER)
+            world.scale(name, NAMES[0], 2)
     steers = plan.seed % _STEERING == 1 and not plan.addons
     if steers:
         steer(world, Random(f"{plan.seed}/steering"))
