@@ -59,6 +59,15 @@ class _NoPeers(SystemNetwork):
         """The peer's gateway answers, so its restored endpoints get calls."""
         return ("spiffe://cluster.local/ns/istio-system/sa/istio-eastwest",)
 
+    async def knock(self, *_, **_options):
+        """No other probe ends, so none has a result."""
+        await asyncio.Event().wait()
+
+    count_syns = enter = knock
+
+    def close(self):
+        """It keeps no connection."""
+
 
 class Restored(Cluster):
     """The cluster east on a copy of a released state directory. No peer or inventory is reachable."""
