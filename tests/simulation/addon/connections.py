@@ -48,15 +48,16 @@ class EnvoyConnections:
     def _read(self):
         """Return the locality of each endpoint. Envoy keeps the first of two equal addresses."""
         remotes, localities = self._istiod.served().values(), {}
-        gateways = {}
-        for remote in remotes:
+        entries = set(_of_entries(self._istiod.cluster.api))
+        for remote in remotes:  # if peers share a network, istiod takes the gateway of the endpoint's peer
+            gateways = {}
             for tree in remote.kinds["gateways"].objects.values():
                 gateways.setdefault(tree["metadata"]["labels"].get(NETWORK), []).append(tree["spec"])
-        mirrored = _mirrored(remotes) if self._world.envoys_call_services else ()
-        for locality, name, network in sorted({*mirrored, *_of_entries(self._istiod.cluster.api)}):
-            for ip, port in _addresses(gateways.get(network, ())):
-                if peer := self._world.fabric.cluster_at(ip):
-                    localities.setdefault(Endpoint(peer, name, f"{ip}:{port}"), locality)
+            mirrored = _mirrored([remote]) if self._world.envoys_call_services else ()
+            for locality, name, network in sorted({*mirrored, *entries}):
+                for ip, port in _addresses(gateways.get(network, ())):
+                    if peer := self._world.fabric.cluster_at(ip):
+                        localities.setdefault(Endpoint(peer, name, f"{ip}:{port}"), locality)
         return localities
 
 
