@@ -86,7 +86,7 @@ class DeadConnections:
         """Renew connections through the local hop once more, after their hostname has left a lossy peer.
 
         The hop may follow a slower replica than istiod does. It then leads new connections to that peer
-        again, and they are not dead enough to end.
+        again, and these stay open, because some of their packets arrive.
         """
         lossy = ((key, to.route) for (key, _), to in commit.routes if to and to.route.reason is Reason.LOSSY)
         if left := {key for key, route in lossy if not route.share}:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
 TUNNEL_REFUSED = "the gateway answers with status"
-"""Begins the one failure of a workload's probe that lost packets cannot cause."""
+"""The start of the message for a refused tunnel. Lost packets cannot cause that failure."""
 
 
 class ProbeError(Exception):

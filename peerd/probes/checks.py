@@ -64,7 +64,7 @@ class Checks:
             self.answered_at = now
 
     def has_just_returned(self, now: float) -> bool:
-        """Return whether the path answers after a failure, and still waits or has only just ceased to."""
+        """Return whether the path is recovering from a failure, or has recovered a moment ago."""
         is_recent = self.health is Health.GOOD and now - self.since < STABLE_SECONDS[0]
         return self.health is Health.RECOVERING or (is_recent and self._relapses > 0)
 

@@ -17,7 +17,7 @@ from peerd.probes.pace import Rate, check
 
 _PING_SECONDS = 2.0
 _SILENT_SECONDS = 5.0  # TCP repeats a ping four times meanwhile
-_LOSSY_SECONDS = 60.0  # a renewal waits this long for loss to end, in which new connections fare no better
+_LOSSY_SECONDS = 60.0  # a renewal waits this long for loss to end, because new connections would fail too
 
 
 class HeldConnections:

@@ -7,7 +7,7 @@ cut, which checks.py judges. So only a measurement with some answer counts, and 
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from itertools import accumulate
 
 from peerd.limits import MEASURED_PATHS
@@ -16,16 +16,17 @@ from peerd.model.routing import Health, PathQuality
 from peerd.probes.base import SynCount
 from peerd.probes.checks import STALLED, Checks
 from peerd.probes.pace import Rate
+from peerd.transport.tasks import is_set_within
 
 CLEAN_SECONDS = 60.0
 """How long a lossy path must be clean before it is good again."""
 _RESTING_SECONDS = 30.0  # between two measurements while nothing hints at loss
 _CONNECTIONS = 8
 _WINDOW, _LATEST = 20, 3  # measurements
-# Shares of round trips. 5 % of the packets in each direction are 10 % of these, and 20 % are 36 %.
+# Shares of round trips. A path that loses 5 % of its packets in each direction loses 10 % of its round trips.
 _LOSSY, _CLEAN = 0.2, 0.1
 _CUT = 2  # measurements in a row without any answer
-_EXCUSED_SECONDS = 30.0  # loss does not explain a longer time without a whole handshake
+_EXCUSED_SECONDS = 30.0  # a lossy path fails if no handshake has succeeded for this long
 _SLOW_CHECK = 0.5  # seconds, beside the three round trips that a check needs
 
 
@@ -143,7 +144,5 @@ class LossMeter:
             while not loss.is_settled(self._clock.monotonic()):
                 await self._urgent.turn()
                 loss.note(await count_syns(_CONNECTIONS), self._clock.monotonic())
-            with suppress(TimeoutError):
-                async with asyncio.timeout(_RESTING_SECONDS):
-                    await loss.wanted.wait()
+            await is_set_within(loss.wanted, _RESTING_SECONDS)
             loss.wanted.clear()

@@ -5,7 +5,6 @@ from collections.abc import Iterable
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.pod_facts import PodFacts
-from peerd.model.keys import GATEWAY_NAME
 from peerd.model.kube.gateway import Gateway
 
 
@@ -23,4 +22,4 @@ def gateway_replicas(engine: Engine, given: GivenWorkloads) -> Collection[str, b
 def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[str]:
     if not pod.healthy and not pod.terminating:
         return ()
-    return [f"{pod.shape.namespace}/{value}" for key, value in pod.shape.labels if key == GATEWAY_NAME]
+    return pod.shape.gateway_keys()

@@ -13,7 +13,6 @@ from peerd.derive.local.services import hostname
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model.address import GatewayAddress, NetworkAddress, ip_text, parse_ip
 from peerd.model.federation import NetworkGateway
-from peerd.model.keys import GATEWAY_NAME
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 from peerd.model.routing import Health, Probed
@@ -105,4 +104,4 @@ def _gateway_if_ready(_uid: str, pod: PodFacts) -> Iterable[str]:
     """Return the `<namespace>/<name>` of the Gateway whose ready replica *pod* is, as an index key."""
     if pod.captured or pod.terminating or not pod.healthy:
         return ()
-    return [f"{pod.shape.namespace}/{value}" for key, value in pod.shape.labels if key == GATEWAY_NAME]
+    return pod.shape.gateway_keys()

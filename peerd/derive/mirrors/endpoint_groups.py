@@ -48,7 +48,7 @@ class Spread(Record, frozen=True):
             return EndpointGroup(network, self._locality(locality, f"{subzone}-{self.generation}"), weight)
 
         theirs, ours = self.renewed_parts, self.own_parts
-        if theirs % RENEWAL_PARTS:  # two groups can show only one count in parts
+        if theirs % RENEWAL_PARTS:  # while the peer's renewal is under way, ours takes a single step
             ours = RENEWAL_PARTS * round(ours / RENEWAL_PARTS)
         first = _SUBZONES[theirs > 0, ours > 0]
         if not (parts := (theirs + ours) % RENEWAL_PARTS):

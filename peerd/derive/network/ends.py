@@ -176,4 +176,4 @@ def _groups(pod: PodFacts) -> Iterable[Group]:
 def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[str]:
     if pod.captured or pod.terminating or pod.host_network:
         return ()
-    return [f"{pod.shape.namespace}/{value}" for key, value in pod.shape.labels if key == GATEWAY_NAME]
+    return pod.shape.gateway_keys()

@@ -53,7 +53,7 @@ class EnvoyConnections:
             gateways = {}
             for tree in remote.kinds["gateways"].objects.values():
                 gateways.setdefault(tree["metadata"]["labels"].get(NETWORK), []).append(tree["spec"])
-            mirrored = _mirrored([remote]) if self._world.envoys_call_services else ()
+            mirrored = _mirrored(remote) if self._world.envoys_call_services else ()
             for locality, name, network in sorted({*mirrored, *entries}):
                 for ip, port in _addresses(gateways.get(network, ())):
                     if peer := self._world.fabric.cluster_at(ip):
@@ -67,17 +67,16 @@ def _addresses(gateways):
         yield from ((address["value"], port) for address in spec.get("addresses", ()) for port in ports)
 
 
-def _mirrored(remotes):
+def _mirrored(remote):
     """Yield the locality, the Service and the network of each mirrored Pod that Envoys call."""
-    for remote in remotes:
-        for part in remote.kinds["endpointslices"].objects.values():
-            if all(port["name"] in dict(NO_PORT) for port in part["ports"]):
-                continue
-            name = part["metadata"]["labels"]["kubernetes.io/service-name"]
-            for target in filter(None, (endpoint.get("targetRef") for endpoint in part["endpoints"])):
-                if pod := remote.kinds["pods"].objects.get((target["namespace"], target["name"])):
-                    labels = pod["metadata"]["labels"]
-                    yield labels.get("topology.istio.io/locality", ""), name, labels.get(NETWORK, "")
+    for part in remote.kinds["endpointslices"].objects.values():
+        if all(port["name"] in dict(NO_PORT) for port in part["ports"]):
+            continue
+        name = part["metadata"]["labels"]["kubernetes.io/service-name"]
+        for target in filter(None, (endpoint.get("targetRef") for endpoint in part["endpoints"])):
+            if pod := remote.kinds["pods"].objects.get((target["namespace"], target["name"])):
+                labels = pod["metadata"]["labels"]
+                yield labels.get("topology.istio.io/locality", ""), name, labels.get(NETWORK, "")
 
 
 def _of_entries(api):
