@@ -89,12 +89,19 @@ class Spreading:
         called_by_envoys: Collection[str, bool],
         assignments: Collection[str, LoadAssignment],
         subsets: Collection[str, SubsetAssignment],
+        *,
+        facts: Collection[str, NameFacts],
     ) -> None:
         self._given, self._called_by_envoys = given, called_by_envoys
-        of_peers = engine.derive_many(
-            "demands for gateway endpoints", assignments, self._demands, joined=(called_by_envoys,)
+        # These do not depend on a peer's health, so a fail-over reads no rule again.
+        self._settings = engine.derive(
+            "settings for spreading", facts, self._read_settings, joined=(called_by_envoys,)
         )
-        of_groups = engine.derive_many("demands of groups", subsets, self._demands_of_groups)
+        joined = called_by_envoys, self._settings
+        of_peers = engine.derive_many(
+            "demands for gateway endpoints", assignments, self._demands, joined=joined
+        )
+        of_groups = engine.derive_many("demands of groups", subsets, self._demands_of_groups, joined=joined)
         demands = engine.union("all demands for gateway endpoints", of_peers, of_groups)
         counts = engine.aggregate(
             "counts of demands", (demands,), lambda _key, to: [((to.at_failover, to.ports), 1)]
@@ -125,11 +132,10 @@ class Spreading:
         self, ctx: Context, key: str, assignment: LoadAssignment
     ) -> dict[tuple[str, str], _SpreadDemand]:
         """Return how many gateway endpoints each peer needs for one hostname, if an Envoy may call it."""
-        name, host = assignment.name, key.partition("/")[2]
+        name, settings = assignment.name, ctx.same(self._settings)
         peers = [peer for peer in assignment.peers if _envoys_call_gateway(name, peer)]
-        if not peers or not ctx.same(self._called_by_envoys):
+        if not peers or settings is None or not ctx.same(self._called_by_envoys):
             return {}
-        settings = self._settings(ctx, name, host)
         behind = {peer.link: _behind([peer]) for peer in peers}
         # The local hop chooses the cluster again, so each of its endpoints may lead to any of these peers.
         if by_hop := [peer for peer in peers if peer.facts.uses_hop and not peer.hop.bypass_reason]:
@@ -141,7 +147,8 @@ class Spreading:
     ) -> dict[tuple[str, str], _SpreadDemand]:
         """Return the demand of each group with an address, as if it were a Service."""
         name, demands = subsets.whole.name, {}
-        settings = self._settings(ctx, name, key.partition("/")[2])
+        if (settings := ctx.same(self._settings)) is None:
+            return {}
         selects_zones = settings.selects_zones or any(subset.area.zone for subset in name.subsets)
         settings = replace(settings, selects_zones=selects_zones, owner="")
         for each in subsets.peers:
@@ -157,10 +164,12 @@ class Spreading:
                     demands[spread_key(key, cluster, member.address)] = demand
         return demands
 
-    def _settings(self, ctx: Context, name: NameFacts, host: str) -> _SpreadSettings:
-        """Collect the settings of istiod, the mesh and DestinationRules that affect spreading for *host*."""
+    def _read_settings(self, ctx: Context, key: str, name: NameFacts) -> _SpreadSettings | None:
+        """Collect the settings of istiod, the mesh and DestinationRules that affect a name's spreading."""
+        if not name.subsets and not ctx.same(self._called_by_envoys):
+            return None
         traffic, mesh = self._given.global_services.traffic, self._given.mesh.of(ctx).config
-        namespace = name.service.partition("/")[0]
+        namespace, host = name.service.partition("/")[0], key.partition("/")[2]
         by_wildcard = traffic.that_chooses_cluster(ctx, namespace, host)
         rules = [*name.traffic_rules, *traffic.of_ingresses(ctx, host), *filter(None, [by_wildcard])]
         of_mesh = distributed_to(mesh.locality_lb_setting)

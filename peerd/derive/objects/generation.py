@@ -96,7 +96,7 @@ class Generation:
         sizes = MirrorSizes(engine, wanted.assignments(engine, weighted.table), called_by_envoys)
         assignments = sizes.assignments
         subsets = SubsetAssignments(engine, given, tables, assignments, same_network_pods)
-        spreading = Spreading(engine, given, called_by_envoys, assignments, subsets.table)
+        spreading = Spreading(engine, given, called_by_envoys, assignments, subsets.table, facts=wanted.facts)
         groups = SubsetEndpoints(engine, subsets.table, spreading.table)
         by_gateway = LocalMirror(engine, assignments, gateway.address)
         mirrors = MirrorContents(
@@ -117,7 +117,9 @@ class Generation:
         peers = PeerGatewayEndpoints(
             engine, given, assignments, mirrors.networks.switched_off, spreading.table, subsets=subsets.table
         )
-        called = self._for_any_istiod(assignments)
+        self._for_any_istiod()
+        reweighted = pods_of_global_names(engine, assignments, self._flat)
+        called = engine.union("weighted workloads on our network", reweighted, self._flat)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
@@ -152,7 +154,7 @@ class Generation:
         return assignments, mirrors, gateway, subsets
 
     def for_split(self) -> None:
-        called = self._for_any_istiod()
+        called = self._remote_workloads()
         engine, given, routing = self._engine, self._given, self._tables.routing
         local = OrdinaryNameEntries(engine, given, self._placement, idle_names(engine, given, routing))
         sidecars = RemoteSidecars(engine, given, routing)
@@ -169,7 +171,7 @@ class Generation:
 
     def for_beside(self) -> None:
         """Mode both writes the same objects."""
-        called = self._for_any_istiod()
+        called = self._remote_workloads()
         engine, names = self._engine, self._given.global_services
         loops = WaypointLoops(engine, names, self._tables.routing)
         self.tables.append(self._services.table)
@@ -189,10 +191,13 @@ class Generation:
             engine.derive_many("takeovers that istiod cannot serve", names.scoped, check_takeover)
         )
 
-    def _for_any_istiod(
-        self, assignments: Collection[str, LoadAssignment] | None = None
-    ) -> Collection[str, Workload]:
-        """Add the problems of any mode with an istiod. Return the remote Workloads, with istiod's weights."""
+    def _remote_workloads(self) -> Collection[str, Workload]:
+        """Return the remote Workloads with istiod's weights, in the modes without mirrors."""
+        weighted = self._for_any_istiod().workloads(self._engine)
+        return self._engine.union("workloads that get calls", weighted, self._tables.remote.wire, self._flat)
+
+    def _for_any_istiod(self) -> IstiodWeights:
+        """Add the problems of any mode with an istiod, and return the weights that it can follow."""
         engine, given, tables, mode = self._engine, self._given, self._tables, self._given.settings.mode
         weighted = IstiodWeights(engine, given, tables, self._placement, self._weights)
         flags = engine.derive_many(
@@ -203,12 +208,7 @@ class Generation:
             self.diagnostics += IngressLimits(
                 engine, given, tables.ingresses, tables.routing.waypoints
             ).diagnostics
-        changed = (
-            weighted.workloads(engine)
-            if assignments is None
-            else pods_of_global_names(engine, assignments, self._flat)
-        )
-        return engine.union("workloads that get calls", changed, tables.remote.wire, self._flat)
+        return weighted
 
     def _add_workload_entries(
         self,

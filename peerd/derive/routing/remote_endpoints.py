@@ -231,6 +231,8 @@ class RemoteEndpoints:
             keys = (name.service for name in names if not imported.is_closed(name.service))
             names += filter(None, [self._stand_ins.of(ctx, key) for key in keys])
         route, called = self._routing.choose(ctx, imported, names)
+        if self._has_mirrors and not called:
+            return {}  # only ztunnels that peerd serves need an idle Workload
         return self._behind_gateways(ctx, imported, route, sorted(called, key=lambda name: name.service))
 
     def _names(self, ctx: Context, imported: Import) -> list[ServicePorts]:

@@ -31,8 +31,10 @@ def _by_place(assignment: LoadAssignment) -> _Clusters:
     """Return the clusters with ready Pods in each subset that selects a cluster, network or locality."""
     name = assignment.name
     areas = dict(subset for rule in reversed(name.traffic_rules) for subset in rule.subsets)
+    if not areas:
+        return {}
     places = [(pods.locality, name.cluster, pods.network) for pods in name.local_endpoints]
-    for to in (peer.facts.imported for peer in assignment.peers) if areas else ():
+    for to in (peer.facts.imported for peer in assignment.peers):
         places += ((locality, to.origin.cluster, to.origin.network) for locality in localities_of(to))
     return {
         subset: tuple(sorted({place[1] for place in places if area.has(*place)}))
