@@ -6,6 +6,7 @@ import resource
 import signal
 import sys
 from collections.abc import Coroutine
+from functools import partial
 from random import SystemRandom
 from typing import Any
 
@@ -77,19 +78,12 @@ async def _serve(config: ServeConfig) -> int:
 
 
 async def _parts(config: ServeConfig) -> Parts:
-    inventories = choose_inventories(config)
+    parts = partial(Parts, inventories=choose_inventories(config), memory_problems=MemoryWatch().problems)
     if not config.source.startswith("kube"):
-        return Parts(choose(config.source), inventories=inventories, memory_problems=MemoryWatch().problems)
+        return parts(choose(config.source))
     random, clock = SystemRandom(), SystemClock()
     kube = await connect(config, clock, random)
-    return Parts(
-        kube.source(config, random),
-        clock,
-        random,
-        kube=kube,
-        inventories=inventories,
-        memory_problems=MemoryWatch().problems,
-    )
+    return parts(kube.source(config, random), clock, random, kube=kube)
 
 
 async def _unless_stopped(

@@ -18,8 +18,8 @@ _HTTP_PORT_NAME = "http-monitoring"
 _HTTP_PORT = 15014
 
 EMERGENCY_STOP = (
-    "to keep a cluster's calls at home while its peerd is down, follow docs/platform/emergency-stop.md,"
-    " which takes the Secret peerd-mirrors away from istiod"
+    "to keep a cluster's calls at home while its peerd is down in mode addon, follow"
+    " docs/platform/emergency-stop.md, which takes the Secret peerd-mirrors away from istiod"
 )
 
 

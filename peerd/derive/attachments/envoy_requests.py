@@ -22,6 +22,11 @@ class EnvoyRequests(Record, frozen=True):
     policies: tuple[TrafficPolicy, ...] = ()  # also of subsets with the weight 0. Our waypoint's come first
     usual: tuple[tuple[str, int], ...] = ()  # the subsets and weights in the widest rule of our waypoint
 
+    @property
+    def are_sticky(self) -> bool:
+        """Whether any of them has sticky sessions."""
+        return any(policy.is_sticky for policy in self.policies)
+
 
 NO_REQUESTS = EnvoyRequests()
 

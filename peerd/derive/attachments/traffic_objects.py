@@ -150,9 +150,7 @@ class TrafficObjects:
         if not ctx.get(self._has_sticky, ONLY):
             return []
         rules = [rule for rule in self._choosing_rules(ctx, info.object.namespace, host) if rule.is_sticky]
-        if not rules or any(
-            to.is_sticky for to in self.requests(ctx, info, host, only_owners=False).policies
-        ):
+        if not rules or self.requests(ctx, info, host, only_owners=False).are_sticky:
             return rules
         return [rule for rule in rules if rule.namespace not in self._owners(ctx, info) or rule.export_to]
 

@@ -41,10 +41,7 @@ class WaypointRules:
         self._sticky_hosts = {
             host
             for host, rule in self._groups[1]
-            if rule.is_sticky
-            and any(
-                to.is_sticky for to in traffic.requests(ctx, scoped.info, host, only_owners=False).policies
-            )
+            if rule.is_sticky and traffic.requests(ctx, scoped.info, host, only_owners=False).are_sticky
         }
 
     def outline_for(self, peers: Callable[[], Iterable[Protection]]) -> RouteOutline:

@@ -278,13 +278,10 @@ class PastWaypoints:
         if ways != SubsetWays():
             way.subset_ways[export.resource_name] = ways
         usual = SubsetWay.PODS if ways.past_waypoint else None
-        for authority in (
-            f"{host}:{to.number}" for host in export.open_hosts() for to in export.open_ports()
-        ):
-            name, chosen = (
-                PAST_WAYPOINT + authority,
-                SubsetWay.WAYPOINT if authority in ways.by_route else usual,
-            )
+        authorities = (f"{host}:{to.number}" for host in export.open_hosts() for to in export.open_ports())
+        for authority in authorities:
+            name = PAST_WAYPOINT + authority
+            chosen = SubsetWay.WAYPOINT if authority in ways.by_route else usual
             way.clusters[name] = replace(way.clusters[name], subset_way=chosen, has_no_policy=is_open)
         return way
 

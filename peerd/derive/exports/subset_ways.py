@@ -39,9 +39,8 @@ class OwnSubsetWays:
         gateways = [ctx.get(given.inputs.gateways, str(each)) for each in info.waypoints]
         if {to and to.spec.gateway_class_name for to in gateways} != {WAYPOINT_CLASS}:
             return False
-        if given.ownership.has_foreign_waypoint(ctx, info) or protections.policies.skipped_waypoints(
-            ctx, info
-        ):
+        is_foreign = given.ownership.has_foreign_waypoint(ctx, info)
+        if is_foreign or protections.policies.skipped_waypoints(ctx, info):
             return False
         whole = (found for pod in pods for table in given.workloads if (found := ctx.get(table, pod.uid)))
         services = sorted({info.key, *(entry.service for pod in whole for entry in pod.services)})
@@ -103,10 +102,8 @@ class OwnSubsetWays:
         self, ctx: Context, key: str, readers: set[str], sections: Sequence[str], port: int
     ) -> list[tuple[str, Tree]]:
         """Return a VirtualService's rules for waypoints, each with its namespace, if all *readers* see it."""
-        found, namespace = (
-            ctx.get(self._given.inputs.attached, f"VirtualService/{key}"),
-            key.partition("/")[0],
-        )
+        found = ctx.get(self._given.inputs.attached, f"VirtualService/{key}")
+        namespace = key.partition("/")[0]
         spec = found.spec if found else {}
         exported = {namespace if to == "." else to for to in spec.get("exportTo") or ["*"]}
         if "*" not in exported and not readers <= exported:

@@ -13,6 +13,7 @@ from peerd.derive.local.services import hostname
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model.address import GatewayAddress, NetworkAddress, ip_text, parse_ip
 from peerd.model.federation import NetworkGateway
+from peerd.model.keys import GATEWAY_NAME
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 from peerd.model.routing import Health, Probed
@@ -34,7 +35,11 @@ class OwnGatewayPaths:
 
     def __init__(self, engine: Engine, given: Given) -> None:
         self._mesh, self._inputs = given.mesh, given.inputs
-        self._pods = engine.index("ready Pods of Gateways", given.inputs.pods, _gateway_if_ready)
+        self._pods = engine.index("Pods of Gateways", given.inputs.pods, _gateway_of)
+
+    def pods(self, ctx: Context, gateway: Gateway) -> tuple[PodFacts, ...]:
+        """Return all Pods with a Gateway's label, also those that are unready or stopping."""
+        return ctx.find(self._pods, str(gateway.key))
 
     def address(self, ctx: Context, gateway: Gateway, ip: bytes, port: int) -> NetworkGateway:
         """Describe an IP address and port of *gateway* as a way into the local network, with its identity."""
@@ -59,7 +64,7 @@ class OwnGatewayPaths:
 
     def replicas(self, ctx: Context, gateway: Gateway, port: int) -> tuple[NetworkGateway, ...]:
         """Return the address of each ready Pod, with *port*."""
-        pods = ctx.find(self._pods, str(gateway.key))
+        pods = (to for to in self.pods(ctx, gateway) if to.healthy and not (to.captured or to.terminating))
         return tuple(self.address(ctx, gateway, pod.addresses[0], port) for pod in pods)
 
     def host_for_ztunnels(self, ctx: Context, cluster_ip: NetworkGateway, service: str) -> str:
@@ -100,8 +105,6 @@ def probe_targets(*addresses: NetworkGateway | None) -> ProbeTargets:
     return {(to.gateway.namespace, to.gateway.name, address_text(to)): to for to in addresses if to}
 
 
-def _gateway_if_ready(_uid: str, pod: PodFacts) -> Iterable[str]:
-    """Return the `<namespace>/<name>` of the Gateway whose ready replica *pod* is, as an index key."""
-    if pod.captured or pod.terminating or not pod.healthy:
-        return ()
-    return pod.shape.gateway_keys()
+def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[str]:
+    """Return the `<namespace>/<name>` of the Gateway that a Pod's label names, as an index key."""
+    return [f"{pod.shape.namespace}/{value}" for key, value in pod.shape.labels if key == GATEWAY_NAME]

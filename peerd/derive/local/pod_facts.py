@@ -66,10 +66,6 @@ class PodShape(Record, frozen=True, order=True, cache_hash=True):
     ports: tuple[tuple[str, int], ...]  # the name and number of each named TCP port
     declared_ports: tuple[int, ...] = ()  # all TCP ports; empty if a container lists none
 
-    def gateway_keys(self) -> list[str]:
-        """Return the `<namespace>/<name>` of the Gateway that the Pod's label names, as an index key."""
-        return [f"{self.namespace}/{value}" for key, value in self.labels if key == keys.GATEWAY_NAME]
-
     def port_numbers(self) -> dict[str, int]:
         """If two containers have a port of the same name, the first one is used."""
         return dict(reversed(self.ports))

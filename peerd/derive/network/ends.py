@@ -86,7 +86,6 @@ class Ends:
         )
         members = engine.derive_many("services of equal Pods", self.groups, self._services)
         self._by_service = engine.index("equal Pods by service", members, lambda key, _group: key[:1])
-        self._gateway_pods = engine.index("Pods of all Gateways", inputs.pods, _gateway_of)
         self._gateways = engine.derive("our gateways as ends", given.info.gateways, self._own_gateways)
         self.peers = engine.derive("peers as ends", given.gateways.remote, self._peer, joined=(inputs.views,))
 
@@ -146,7 +145,8 @@ class Ends:
         return tuple((end, port) for to in own if (port := hbone_port(to)) for end in self._pods(ctx, to))
 
     def _pods(self, ctx: Context, gateway: Gateway) -> Iterator[End]:
-        namespace, pods = gateway.metadata.namespace, ctx.find(self._gateway_pods, str(gateway.key))
+        namespace, labelled = gateway.metadata.namespace, self._given.own_gateway.pods(ctx, gateway)
+        pods = [pod for pod in labelled if not (pod.captured or pod.terminating or pod.host_network)]
         labels = self._labels_of(ctx, namespace)
         for pod in pods:
             yield End(GATEWAY, namespace, pod.shape.labels, labels, pod.shape.ports, ranges_of(pod.addresses))
@@ -171,9 +171,3 @@ def _groups(pod: PodFacts) -> Iterable[Group]:
     if pod.terminating or pod.host_network:
         return ()
     return (Group(pod.shape, pod.workload_name, pod.captured, pod.service_account),)
-
-
-def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[str]:
-    if pod.captured or pod.terminating or pod.host_network:
-        return ()
-    return pod.shape.gateway_keys()

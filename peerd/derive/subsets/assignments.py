@@ -217,22 +217,12 @@ class SubsetAssignments:
             peer, rank = each.peer, rank_of(each.peer.facts.imported)
             works = rank is not None and rank < BLOCKED and peer.route.reason in _MAY_BE_CALLED
             enters, is_absent = each.waypoint.all_enter, not any(to.pods for to in each.of(subset))
-            if (
-                enters
-                and not peer.route.is_called
-                and peer.facts.imported.service.protection.refuses_waypoints
-            ):
+            stands_by = not peer.route.is_called
+            if enters and stands_by and peer.facts.imported.service.protection.refuses_waypoints:
                 continue  # the Service's status reports such refusals only for the peers that it calls
             if works and any(_is_possible(member.obstacle) for member in each.of(subset)):
                 place = order.index(peer.cluster) if peer.cluster in order else len(order)
-                ranks[peer.link] = (
-                    rank,
-                    enters,
-                    is_absent,
-                    not peer.route.is_called,
-                    place,
-                    peer.has_lower_priority,
-                )
+                ranks[peer.link] = rank, enters, is_absent, stands_by, place, peer.has_lower_priority
         best = min(ranks.values(), default=None)
         return {link for link, rank in ranks.items() if rank == best}
 

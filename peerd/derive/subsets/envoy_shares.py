@@ -105,9 +105,8 @@ class _Envoys:
             return bool(real) and (_differ(real, told) if has_numbers else real.keys() != told.keys())
 
         usual = name.requests.usual if name.has_waypoint else ()
-        if all(shares.get(to) for to, _ in usual) and differs(
-            real := mix((shares[to], n) for to, n in usual)
-        ):
+        has_endpoints = all(shares.get(subset) for subset, _ in usual)
+        if has_endpoints and differs(real := mix((shares[subset], weight) for subset, weight in usual)):
             known = {to.cluster for subset, _ in usual for to in self._endpoints(subset)}
             whole = with_fractions(whole, real, known, has_numbers=has_numbers)
         other = [subset for subset in shares if differs(shares[subset])][: STATUS_NAMES.value]

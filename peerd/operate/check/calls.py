@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from peerd.explain.derived import details_of
 from peerd.model.diagnostic import Level
 from peerd.model.printable import some
+from peerd.model.problems.base import Error, Warn
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.routing import FAULT_FIXES, LOSS_FIX, LOSSY, Effect, Reason
 from peerd.model.troubles import CallState
@@ -21,7 +22,7 @@ _NAMED = 5  # the maximum number of names in a finding's text; its details have 
 _SEE_LINKS = "let somebody who may open a port-forward to peerd run `peerd check`, which says what fails"
 _SEE_PODS = "look at the Service's Pods and routes in each cluster"
 _TOGETHER_SECONDS = 60.0
-_FAILURES = {
+_FAILURES: dict[str, Error[str, str] | Warn[str, str]] = {
     CallState.NO_PATH: CheckProblem.CallsHaveNoPath,
     CallState.NOT_READY: CheckProblem.CallsHaveNoReadyPod,
     CallState.LOSSY: CheckProblem.CallsLosePackets,
@@ -108,7 +109,8 @@ def _finding(trouble: TroubleRow, names: Sequence[NameRow]) -> Finding:
     details = tuple(f"{each.host}: calls go to {', '.join(_called(each)) or 'no cluster'}" for each in names)
     since = f"{datetime.fromtimestamp(trouble.since, UTC):%Y-%m-%dT%H:%M:%SZ}" if trouble.since else ""
     if trouble.state != CallState.MOVED:
-        problem = _FAILURES[CallState(trouble.state)](where, "", hosts, trouble.fix)
+        kind = _FAILURES.get(trouble.state, CheckProblem.CallsHaveNoPath)  # a newer peerd has more states
+        problem = kind(where, "", hosts, trouble.fix)
         return found(problem, reason=trouble.cause, since=since, details=details)
     others = ", ".join(sorted({each for name in names for each in _called(name)}))
     problem = CheckProblem.CallsAvoidCluster(where, "", hosts, some(trouble.clusters), trouble.fix)
