@@ -125,9 +125,11 @@ GATE := test_upgrade.py::test_from_the_last_release_and_back test_load.py test_a
 	test_releases.py::test_one_canary_step_in_west_moves_none_of_easts_requests \
 	test_other_teams.py::test_a_denied_caller_gets_no_answer_through_the_route_of_another_namespace \
 	test_subsets.py::TestBookinfo::test_a_version_that_only_west_runs_gets_its_requests_by_both_names \
-	test_weights.py::test_five_per_cent_leave_two_pods \
+	test_weights.py::test_five_per_cent_leave_two_pods test_weights.py::test_a_quick_rollout_loses_no_more_calls_than_without_weights \
 	test_mixed_names.py::test_calls_follow_the_annotation test_mixed_names.py::test_policies_answer_as_before_from_each_cluster \
-	game_day/test_game_day.py test_lost_cluster.py
+	test_bad_networks.py::test_calls_work_again_after_a_firewall_forgets_its_connections \
+	test_bad_networks.py::test_calls_leave_a_lossy_path_once_and_return[20] \
+	test_emergency_stop.py game_day/test_game_day.py test_lost_cluster.py
 # These repeat what another scenario of the gate shows.
 GATE_REPEATS := test_load.py::test_requests_spread_over_the_pods_of_a_peer[hop-global] \
 	test_load.py::test_outlier_detection_ejects_a_bad_cluster_but_not_for_one_pod[ingress] \
@@ -141,7 +143,7 @@ ifeq ($(JOIN),)
 else
 	$(if $(LAST_IMAGE),,$(error LAST_IMAGE must name the image of the last release; see tests/real/README.md))
 	PEERD_TEST_MINUTES=10 PEERD_TEST_SEED=$${SEED:-$(GATE_SEED)} \
-		$(MAKE) --no-print-directory test-real \
+		$(MAKE) --no-print-directory test-real FAULT_SECONDS=60 \
 		SCENARIOS="$(addprefix tests/real/joined/,$(GATE)) $(addprefix --deselect=tests/real/joined/,$(GATE_REPEATS))"
 endif
 

@@ -180,7 +180,8 @@ def test_a_quick_rollout_loses_no_more_calls_than_without_weights(team):
         with_weights = _roll_twice(team.east, streams)
         assert {entry["metadata"]["generation"] for entry in _entries(team.east)} == {1}
         _remove_weights(team)
-        assert with_weights <= _roll_twice(team.east, streams) + 1 / 1000
+        if with_weights > 1 / 1000:  # otherwise no rollout without weights can be better by that much
+            assert with_weights <= _roll_twice(team.east, streams) + 1 / 1000
 
 
 def test_entries_go_with_their_pods_while_peerd_is_away(team):
