@@ -311,6 +311,8 @@ class Components:
 
     async def _committed(self, commit: Commit) -> Sequence[Change]:
         """Pass a commit to all parts. Return the newly recorded addresses, which go into the next batch."""
+        if self.mirrors is not None:  # first, so that istiod does not wait for the status of all Services
+            await self.mirrors.store_changes(commit)
         for key, diagnostic in commit.diagnostics:
             self.problems.replace(f"{DERIVED}{key}", () if diagnostic is None else (diagnostic,))
         self._hop.committed(commit)
@@ -325,7 +327,7 @@ class Components:
             self.own_cluster.committed(commit)
         self.history.committed(commit, is_starting=not self._ready.is_set())
         if self.mirrors is not None:
-            await self.mirrors.committed(commit)
+            self.mirrors.committed(commit)
         records = await self._allocator.record(commit)
         self.problems.replace("allocator", self._allocator.diagnostics)
         return records

@@ -48,6 +48,10 @@ _REASONS = {
 }
 _OTHER_REASON = "config"
 
+# istiod pushes after 100 ms without an event, and may then compute all endpoints of all Envoys again. Shorter
+# steps make it push only once, but very small ones cost us much more CPU time.
+_STEP_SECONDS, _SMALLEST_STEP = 0.05, 0.1
+
 
 def derivation_settings(config: ServeConfig) -> Settings:
     return Settings(
@@ -154,15 +158,15 @@ class Pipeline:
         reasons = _reasons(changes)
         self._world.apply(changes)
         del changes  # derivation frees each change once it has read it
+        self._world.engine.step_size = 1
         await self._run_step(reasons)
         while self._world.has_more_steps:
-            await asyncio.sleep(0)
             await self._run_step(reasons)
         done.set()
 
     async def _run_step(self, reasons: set[str]) -> None:
         """Derive and publish one revision."""
-        work = Slice()
+        work, began = Slice(), _now()
         while not self._world.work(work.is_over):
             await work.pause()
         commit = self._world.commit()
@@ -175,6 +179,16 @@ class Pipeline:
         if follow_up:
             self._queue = {**{self._queue_key(change): change for change in follow_up}, **self._queue}
             self._wake.set()
+        if self._world.has_more_steps:
+            await asyncio.sleep(0)
+            if commit.mirrored:
+                self._resize_steps(_now() - began)
+
+    def _resize_steps(self, took: float) -> None:
+        """Let the next step take `_STEP_SECONDS`, whatever the number of peers and the free CPU time."""
+        engine = self._world.engine
+        fitting = engine.step_size * _STEP_SECONDS / took if took else 1
+        engine.step_size = min(1, max(_SMALLEST_STEP, fitting))
 
     def _queue_key(self, change: Change) -> object:
         return (change.kind, change.key) if isinstance(change, ObjectChange) else next(self._numbers)

@@ -83,9 +83,8 @@ class Mirrors:
         self._retried_at = self._no_istiod_at = self._refreshed_at = clock.monotonic()
         self._is_leaving = False
 
-    async def committed(self, commit: Commit) -> None:
-        """Apply a result of derivation: store its mirrored objects, and update the list of mirrors."""
-        await self._store_changes(commit)
+    def committed(self, commit: Commit) -> None:
+        """Update the list of mirrors. Call `store_changes` first, so that a new mirror has its objects."""
         for link, mirror in commit.mirrors:
             if mirror is None:
                 self._mirrors.pop(link, None)
@@ -187,7 +186,7 @@ class Mirrors:
             mirrors=tuple(mirrors),
         )
 
-    async def _store_changes(self, commit: Commit) -> None:
+    async def store_changes(self, commit: Commit) -> None:
         """Write the mirrored objects of *commit* to the store, except those that an overlap delays."""
         async with self._storing:
             due = await self._overlap.due(commit.mirror_uses, commit.mirrored, self._clock.monotonic())
@@ -196,7 +195,7 @@ class Mirrors:
     async def _end_overlaps(self) -> None:
         """Store the delayed changes whose overlap has ended, twice a second until shutdown."""
         while not self._is_leaving:
-            await self._store_changes(Commit(revision=0))
+            await self.store_changes(Commit(revision=0))
             await asyncio.sleep(_TICK)
 
     def _why_untaken(self, name: str) -> str:

@@ -6,6 +6,7 @@ not see half of the change can wait for the last one.
 
 from collections.abc import Callable, Hashable
 from itertools import islice
+from math import ceil
 from typing import Any
 
 from peerd.derive.incremental.engine import Engine
@@ -44,7 +45,7 @@ class Stepwise(View[K, V]):
 
     def run(self, _key: Any) -> None:
         """Mark the readers of the next step dirty. The view stays dirty while more of them wait."""
-        for group in list(islice(self._waiting, GROUPS_IN_STEP)):
+        for group in list(islice(self._waiting, ceil(GROUPS_IN_STEP * self.engine.step_size))):
             for dependent, reader in self._waiting.pop(group):
                 dependent.dirty[reader] = None
         if self._waiting:

@@ -119,6 +119,29 @@ async def test_a_flapping_peer_cannot_put_off_the_last_step():
     assert has_status == [False, False, True] * 2
 
 
+@pytest.mark.parametrize(("seconds", "count"), [(0.0001, 3), (0.003, 8), (1, 14)])
+async def test_slow_steps_get_smaller_so_that_istiod_does_not_push_between_them(monkeypatch, seconds, count):
+    """Each Service takes so many *seconds*. Even a starved peerd derives several in a step."""
+    monkeypatch.setattr(steps, "GROUPS_IN_STEP", 64)
+    monkeypatch.setattr("peerd.app.pipeline._now", lambda: seconds * sum(sizes))
+    sizes, spec = [], {"ports": (HTTP,), "selector": {"app": "reviews"}}
+    many = [service(f"app-{number}", BY_RULE, clusterIP=f"10.96.1.{number}", **spec) for number in range(150)]
+
+    async def note(commit):
+        sizes.append(sum(key[1] == "endpointslices" for key, _ in commit.mirrored))
+        return ()
+
+    mesh = Addon(*many, objects=lambda name: [*many, *pods(name)], only_asked_names=True)
+    store = ResourceStore((AUTHORIZATION, ADDRESS), "test", sends_addresses=False)
+    running = asyncio.create_task((pipeline := Pipeline(mesh.east.world, store, note)).run())
+    pipeline.submit(verdicts(west=FAILING))
+    await pipeline.idle()
+    await cancel(running)
+    assert sum(sizes) == len(many)
+    assert len(sizes) <= count
+    assert all(size * seconds < 0.1 or size < 10 for size in sizes[1:])
+
+
 def behind_waypoints():
     """All clusters are alike, and grant east's waypoint."""
 

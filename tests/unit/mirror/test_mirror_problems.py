@@ -46,7 +46,7 @@ async def test_an_istiod_that_the_removal_of_an_id_harms_is_named_until_it_is_go
     mirrors.follow_istiods(IstiodFlags(True, istiods=(Istiod("default", version, has_flags=True),)))
     monkeypatch.setattr(MirrorApi, "readers", lambda _: {e: [1] for e in mirrors.secret.entries.values()})
     mirrors.readers.apply([put("Pod", pod("old", "istiod", "10.0.0.1", namespace=SYSTEM))])
-    await mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")),)))
+    mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")),)))
     async with background(mirrors.secret.run(), mirrors.run()):
         await asyncio.sleep(10.2)
         assert not list(mirrors.problems())
@@ -67,7 +67,7 @@ async def test_a_mirror_that_stays_unread_is_a_problem_of_its_link(address, forb
     api = kinds.cluster()
     api.forbidden.add((forbidden, "secrets"))
     mirrors = replica(api, address)
-    await mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")), ("links/new", Mirror("")))))
+    mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")), ("links/new", Mirror("")))))
     async with background(mirrors.secret.run(), mirrors.run()):
         await asyncio.sleep(80)
         assert not list(mirrors.problems())
@@ -92,7 +92,7 @@ async def test_only_a_lasting_gap_changes_whether_a_mirror_counts_as_taken(monke
         mirrors.readers.apply(
             put("Pod", pod(f"i{n}", "istiod", "10.0.0.1", namespace=SYSTEM)) for n in range(istiods)
         )
-        await mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")),)))
+        mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")),)))
         told.clear()
         async with background(mirrors.secret.run()):
             await mirrors.secret.tried.wait()
