@@ -158,7 +158,6 @@ class Pipeline:
         reasons = _reasons(changes)
         self._world.apply(changes)
         del changes  # derivation frees each change once it has read it
-        self._world.engine.step_size = 1
         await self._run_step(reasons)
         while self._world.has_more_steps:
             await self._run_step(reasons)

@@ -51,6 +51,8 @@ class Stepwise(View[K, V]):
         if self._waiting:
             self.dirty[None] = None
             self.engine.has_more_steps = True
+        else:
+            self.engine.step_size = 1
 
 
 class AfterSteps(Union[K, V]):

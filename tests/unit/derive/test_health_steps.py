@@ -1,6 +1,7 @@
 """In mode addon, a peer's new health reaches the mirrors in steps, and costs little behind waypoints."""
 
 import asyncio
+import re
 from collections import Counter
 
 import pytest
@@ -128,7 +129,8 @@ async def test_slow_steps_get_smaller_so_that_istiod_does_not_push_between_them(
     many = [service(f"app-{number}", BY_RULE, clusterIP=f"10.96.1.{number}", **spec) for number in range(150)]
 
     async def note(commit):
-        sizes.append(sum(key[1] == "endpointslices" for key, _ in commit.mirrored))
+        slices = (name for (_, kind, _, name), _ in commit.mirrored if kind == "endpointslices")
+        sizes.append(len(set(re.findall(r"app-\d+", " ".join(slices)))))
         return ()
 
     mesh = Addon(*many, objects=lambda name: [*many, *pods(name)], only_asked_names=True)
