@@ -15,7 +15,7 @@ from peerd.limits import FAULT_REWRITES, STATUS_NAMES, hit
 from peerd.model.federation import FederatedName
 from peerd.model.kube.meta import ObjectKey, StatusCondition
 from peerd.model.retry import TokenBucket
-from peerd.model.routing import LOSSY, ClusterRoute, Reason, effect_of
+from peerd.model.routing import LOSSY, ClusterRoute, Effect, Reason, Route, effect_of
 from peerd.model.service_details import ServiceDetails
 from peerd.model.troubles import Loss
 from peerd.publish.conditions import PROBLEM, Condition
@@ -37,6 +37,7 @@ LONGEST_SECONDS = 600.0
 
 _FAILING = frozenset({Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE})
 PROBE_FAULTS = _FAILING | {Reason.RECOVERING, Reason.LOSSY}
+_FAULT_TEXTS = tuple(reason.text for reason in Reason if Route(reason, 0).effect is Effect.MOVED)
 STANDING_BY = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT, Reason.SMALL_SHARE})
 
 
@@ -159,13 +160,18 @@ def _shows_fault(status: Mapping[str, Condition]) -> bool:
     return not losses or Loss.FAULT in losses
 
 
+def _named_faults(status: Mapping[str, Condition]) -> set[str]:
+    """Return what `Routed` says of faulty peers. Only this tells of a standby, whose fault moves no call."""
+    return {sentence for sentence in status[ROUTED].message.split("; ") if sentence.endswith(_FAULT_TEXTS)}
+
+
 def _differ_by_fault(old: Mapping[str, Condition], new: Mapping[str, Condition]) -> bool:
     """Return whether one of two statuses shows a fault, and only the conditions that follow faults differ."""
     if old == new or old.keys() != new.keys() or ROUTED not in new:
         return False
     reasons = {kind: {old[kind].reason, new[kind].reason} for kind in new if old[kind] != new[kind]}
     return (
-        (_shows_fault(old) or _shows_fault(new))
+        (_shows_fault(old) or _shows_fault(new) or _named_faults(old) != _named_faults(new))
         and reasons.keys() <= {ROUTED, DETAILS, FEDERATED, REACHABLE}
         and len(reasons.get(FEDERATED, ())) <= 1
         and NO_WAY in reasons.get(REACHABLE, {NO_WAY})

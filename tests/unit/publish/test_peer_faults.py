@@ -11,6 +11,9 @@ from peerd.model.routing import ClusterRoute, Reason, Route
 from peerd.publish.conditions import DATA_PLANE, PROBLEM
 from peerd.publish.gateway_conditions import Path, PathFacts
 from peerd.publish.service_conditions import ROUTED
+from tests.support.rigs.addon import BY_RULE, Addon
+from tests.support.rigs.clusters import service
+from tests.support.rigs.routing import FAILING, GOOD, RECOVERING, pods
 from tests.support.rigs.statuses import NAME, WEST, StatusRig
 
 WELL, STANDBY = Route(), Route(Reason.STANDBY, 0)
@@ -139,3 +142,31 @@ async def test_in_a_large_mesh_a_move_without_a_fault_does_not_wait(reason, has_
     await rig.work(12)
     assert routed(rig, 1) == {"True, Moved": 1}
     assert rig.statuses.link_tells_move("shop/s0") != has_event
+
+
+@pytest.mark.parametrize("steering", [{"failover": "east,west"}, {"weights": "east=1,west=0"}])
+async def test_a_large_mesh_does_not_write_the_short_fault_of_a_steered_standby(steering):
+    """We are cut off from west, which stands by, and from north, which has no Pods."""
+    annotations = {f"peering.peerd.io/{key}": value for key, value in steering.items()}
+    own = service("reviews", BY_RULE, annotations=annotations)
+    mesh = Addon(own, *pods("east"), objects=lambda name: [own, *(pods(name) if name == "west" else ())])
+    rig, keys = StatusRig(), [f"s{number}" for number in range(101)]
+
+    def show(health):
+        for peer in mesh.peers:
+            mesh.probed(peer, health)
+        name = mesh.east.federation["shop/reviews.shop.svc.cluster.local"]
+        rig.statuses.update_names((key, replace(name, service=f"shop/{key}")) for key in keys)
+
+    for key in keys:
+        rig.service(key)
+    show(GOOD)
+    await rig.start(60)
+    rig.api.requests.clear()
+    for health, seconds in ((FAILING, 30), (RECOVERING, 15), (GOOD, 200)):
+        show(health)
+        await rig.work(seconds)
+    assert len(rig.api.writes) == 0
+    show(FAILING)
+    await rig.work(200)
+    assert len(rig.api.writes) == len(keys)
