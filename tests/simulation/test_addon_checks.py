@@ -42,14 +42,14 @@ def gives_the_first_sync_no_age(patch):
 
 
 def asks_the_api_server_first(patch):
-    async def committed(real, self, commit):
+    async def store_changes(real, self, commit):
         while True:
             with suppress(ApiUnreachableError):
                 await self.secret._server.transport.request("GET", "/api/v1/nodes")
                 return await real(self, commit)
             await asyncio.sleep(1)
 
-    wrap(patch, Mirrors, "committed", committed)
+    wrap(patch, Mirrors, "store_changes", store_changes)
 
 
 def fills_the_twin(patch):
