@@ -161,7 +161,7 @@ def _shows_fault(status: Mapping[str, Condition]) -> bool:
 
 
 def _named_faults(status: Mapping[str, Condition]) -> set[str]:
-    """Return what `Routed` says of faulty peers. Only this tells of a standby, whose fault moves no call."""
+    """Return the faults in the message of `Routed`. A standby's fault does not change its reason."""
     return {sentence for sentence in status[ROUTED].message.split("; ") if sentence.endswith(_FAULT_TEXTS)}
 
 

@@ -24,7 +24,7 @@ class EnvoyRequests(Record, frozen=True):
 
     @property
     def are_sticky(self) -> bool:
-        """Whether any of them has sticky sessions."""
+        """Whether any of these requests use sticky sessions."""
         return any(policy.is_sticky for policy in self.policies)
 
 

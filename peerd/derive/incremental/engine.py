@@ -81,7 +81,7 @@ class Engine:
         self.runs = 0
         self.revision = 0
         self.has_more_steps = False  # the batch is a step of a large change, and not its last (steps.py)
-        self.step_size = 1.0  # of the next such step, as a share of the largest
+        self.step_size = 1.0  # the next step's share of GROUPS_IN_STEP
         self.faults: dict[tuple[str, Any], Exception] = {}
         self._collections: list[Collection[Any, Any]] = []
         self._memos: list[Memo[Any, Any]] = []

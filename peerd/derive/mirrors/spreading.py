@@ -93,7 +93,7 @@ class Spreading:
         facts: Collection[str, NameFacts],
     ) -> None:
         self._given, self._called_by_envoys = given, called_by_envoys
-        # These do not depend on a peer's health, so a fail-over reads no rule again.
+        # The settings have their own table, so that a peer's failure does not read the rules again.
         self._settings = engine.derive(
             "settings for spreading", facts, self._read_settings, joined=(called_by_envoys,)
         )

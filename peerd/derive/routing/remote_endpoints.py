@@ -232,7 +232,7 @@ class RemoteEndpoints:
             names += filter(None, [self._stand_ins.of(ctx, key) for key in keys])
         route, called = self._routing.choose(ctx, imported, names)
         if self._has_mirrors and not called:
-            return {}  # only ztunnels that peerd serves need an idle Workload
+            return {}  # a Workload without calls must stay only if peerd serves the ztunnels
         return self._behind_gateways(ctx, imported, route, sorted(called, key=lambda name: name.service))
 
     def _names(self, ctx: Context, imported: Import) -> list[ServicePorts]:

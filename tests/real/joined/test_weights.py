@@ -180,7 +180,7 @@ def test_a_quick_rollout_loses_no_more_calls_than_without_weights(team):
         with_weights = _roll_twice(team.east, streams)
         assert {entry["metadata"]["generation"] for entry in _entries(team.east)} == {1}
         _remove_weights(team)
-        if with_weights > 1 / 1000:  # otherwise no rollout without weights can be better by that much
+        if with_weights > 1 / 1000:  # below that, the comparison cannot fail
             assert with_weights <= _roll_twice(team.east, streams) + 1 / 1000
 
 
