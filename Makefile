@@ -135,7 +135,7 @@ GATE_REPEATS := test_load.py::test_requests_spread_over_the_pods_of_a_peer[hop-g
 	test_load.py::test_outlier_detection_ejects_a_bad_cluster_but_not_for_one_pod[ingress] \
 	test_no_harm.py::test_equal_waypoints_reach_the_peer_with_and_without_a_local_pod \
 	test_mixed_names.py::test_calls_follow_the_annotation[Any]
-# The first seven rounds of this seed have 14 of the 20 kinds of events. Lost packets and a forgetful firewall are in the first three.
+# Ten minutes are about five rounds. With this seed, they have 10 of the 20 kinds of events, among them lost packets and a forgetful firewall.
 GATE_SEED := 1296
 gate:  ## what a release must pass: on kind, or with JOIN=a,b,c NEW_IMAGE=… LAST_IMAGE=…
 ifeq ($(JOIN),)
