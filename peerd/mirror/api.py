@@ -255,9 +255,10 @@ class MirrorApi:
         data than this replica's is sent to another replica.
         """
         # Refuse only the Pods. If istiod waited for the Namespaces, it would register the cluster too late,
-        # after we had removed it.
+        # after we had removed it. Status 429 would keep client-go retrying for 10 s after that removal, and
+        # istiod reads no further change of the Secret meanwhile.
         if request.plural == "pods" and self._peer_state(request.entry.name).is_withheld:
-            raise _RetryError(HTTPStatus.TOO_MANY_REQUESTS, "this cluster only wakes istiod")
+            raise _RetryError(HTTPStatus.SERVICE_UNAVAILABLE, "this cluster only wakes istiod")
         client_version = ListVersion.parse(request.query.get("resourceVersion", ""))
         if not await self._catch_up(request, client_version, collection):
             request.reconnect()

@@ -168,6 +168,13 @@ async def test_a_replica_that_knows_less_sends_istiod_elsewhere(replica, query, 
             assert answer.connection.is_sent_away
 
 
+@pytest.mark.parametrize("query", [STREAM, {}])
+async def test_the_empty_cluster_refuses_its_pods_in_a_way_that_lets_client_go_stop(replica, query):
+    """After status 429, a real istiod needed up to 11 s to remove that cluster."""
+    async with ask((await replica(is_withheld=True)).config, "pods", **query) as answer:
+        assert answer.status == 503
+
+
 @pytest.mark.parametrize("knowledge", [{"known_at": 100}, {"is_avoided": True}, {"is_synced": True}])
 async def test_a_waiting_request_is_served_once_the_replica_knows_enough(replica, knowledge, monkeypatch):
     monkeypatch.setattr(api, "_CATCH_UP_TIMEOUT", 60.0)
