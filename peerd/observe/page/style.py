@@ -76,7 +76,7 @@ tbody th,td{overflow:clip}
 tbody th{font-weight:600;width:25%}
 td{min-width:5.2rem}
 td:last-child{width:32%}
-time,.badge,td[data-label^=Bytes]{white-space:nowrap}
+time,.badge,td[data-label^=Bytes],td[data-label=Loss]{white-space:nowrap}
 details{margin-top:.15rem}summary{color:var(--accent);cursor:pointer}
 details p{border-left:3px solid var(--line);padding-left:.7rem;margin:.4rem 0}
 .clusters{display:flex;flex-wrap:wrap;gap:.2rem .9rem;list-style:none;margin:0;padding:0}
