@@ -183,4 +183,4 @@ def _text(value: str | bytes) -> str:
 def _time(time: bytes) -> str:
     """Return a time in RFC 3339, as the JSON API does; empty if there is none."""
     seconds = pb.Time.FromString(time).seconds
-    return str(msgspec.to_builtins(datetime.fromtimestamp(seconds, UTC))) if seconds else ""
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%SZ}" if seconds else ""
