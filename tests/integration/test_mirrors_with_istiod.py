@@ -81,7 +81,8 @@ async def test_an_istiod_that_gave_up_waiting_gets_west_and_keeps_it_while_crede
     await until(lambda: len(rig.kubeconfigs()) == 3, what="the empty cluster comes", seconds=90, pause=0.5)
     await until(lambda: len(rig.kubeconfigs()) == 2, what="it goes", seconds=90, pause=0.5)
     await asyncio.sleep(3)
-    since_removal = istiod.log.read_text().rpartition("Deleting cluster_id=peerd-wake")[2]
+    _, removal, since_removal = istiod.log.read_text().rpartition("Deleting cluster_id=peerd-wake")
+    assert removal, "istiod has not begun to remove the empty cluster"
     assert "Number of remote clusters: 2" in since_removal, "istiod would miss the Secret's next changes"
     await until_it_follows_entries(rig, istiod)
     create(rig.east.api, ISTIOD)
