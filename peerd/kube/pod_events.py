@@ -179,7 +179,7 @@ def _text(value: str | bytes) -> str:
     return value.decode(errors="replace") if isinstance(value, bytes) else value
 
 
-@_recent
+@lru_cache(maxsize=4096)  # Pods that were created in the same second need not follow each other
 def _time(time: bytes) -> str:
     """Return a time in RFC 3339, as the JSON API does; empty if there is none."""
     seconds = pb.Time.FromString(time).seconds
