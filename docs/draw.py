@@ -8,9 +8,10 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
+from peerd.model.routing import PathQuality
 from peerd.publish import gateway_conditions
 from tests.support.rigs.browser import chromium
-from tests.support.rigs.dashboard import Dashboard
+from tests.support.rigs.dashboard import NORTH, WEST, Dashboard
 
 _IMAGES = Path(__file__).resolve().parent / "images"
 
@@ -28,6 +29,7 @@ async def _photograph_dashboard() -> None:
     """Show the tests' cluster in mode addon, while the Pods of one peer do not answer."""
     async with Dashboard() as dashboard, chromium() as browser:
         dashboard.put_west(path=gateway_conditions.Path.WORKLOADS_UNREACHABLE)
+        dashboard.change(qualities={WEST: PathQuality(0.031, 0), NORTH: PathQuality(0.012, 0)})
         await browser.open(f"{dashboard.url}/")
         (_IMAGES / "dashboard.png").write_bytes(await browser.screenshot())
 
