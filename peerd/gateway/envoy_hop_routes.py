@@ -123,9 +123,15 @@ def virtual_host(route: HopRoute, authorities: Iterable[str]) -> pb.VirtualHost:
     )
 
 
-def subset_host(authorities: Iterable[str], routes: Iterable[SubsetRoute]) -> pb.VirtualHost:
-    """Return the routes of some names on the listeners for subsets. A port without a group is refused."""
-    forwards = [forward for route in routes for forward in _forward_group(route)]
+def subset_host(
+    authorities: Iterable[str], routes: Iterable[SubsetRoute], restricted: frozenset[str]
+) -> pb.VirtualHost:
+    """Return the routes of some names on the listeners for subsets. A port without a group is refused.
+
+    *restricted* are the targets that some caller may not use. Only their routes need CLOSED_HEADER, because
+    the listener of release 0.9.0 does not set it, and in a rollback Envoy gets listeners before routes.
+    """
+    forwards = [forward for route in routes for forward in _forward_group(route, restricted)]
     has_closed = pb.HeaderMatcher(
         name=CLOSED_HEADER, string_match=pb.StringMatcher(exact=","), invert_match=True
     )
@@ -140,7 +146,7 @@ def subset_host(authorities: Iterable[str], routes: Iterable[SubsetRoute]) -> pb
     )
 
 
-def _forward_group(route: SubsetRoute) -> Iterator[pb.Route]:
+def _forward_group(route: SubsetRoute, restricted: frozenset[str]) -> Iterator[pb.Route]:
     """Yield the routes that lead one port to a peer. confirm_group.lua reads their metadata."""
     on_port = pb.HeaderMatcher(name=PORT_HEADER, string_match=pb.StringMatcher(exact=str(route.port)))
     action = pb.RouteAction(
@@ -153,13 +159,14 @@ def _forward_group(route: SubsetRoute) -> Iterator[pb.Route]:
     is_open = pb.HeaderMatcher(
         name=CLOSED_HEADER, string_match=pb.StringMatcher(contains=f",{route.target},"), invert_match=True
     )
+    conditions = [on_port, is_open] if route.target in restricted else [on_port]
     for match in [_from(f"{identity},") for identity in route.only_for] or [connect()]:
-        match.headers.extend((on_port, is_open))
+        match.headers.extend(conditions)
         forward = pb.Route(name=IMPORTED, match=match, route=action, request_headers_to_add=[ask])
         forward.metadata.filter_metadata[CONFIRM_FILTER].update({GROUP_HEADER: route.selector})
         yield forward
     if route.only_for:
-        yield pb.Route(name=IMPORTED, match=connect(on_port, is_open), route=action)
+        yield pb.Route(name=IMPORTED, match=connect(*conditions), route=action)
 
 
 def _from(prefix: str) -> pb.RouteMatch:

@@ -29,6 +29,8 @@ from peerd.model.subset_addresses import Refusals, SubsetRoute
 UNUSED_SECONDS = 30.0
 """Envoy gets clusters before routes. So a cluster must stay for a while after the last route has left it."""
 
+_SubsetHostKey = tuple[tuple[str, ...], tuple[SubsetRoute, ...], frozenset[str]]  # what `subset_host` takes
+
 
 class HopResources:
     """All routes are one resource. To keep it small, names with equal routes share a virtual host."""
@@ -42,7 +44,7 @@ class HopResources:
         self._subset_callers: HopCallers | None = None
         self._refusals: dict[str, Refusals] = {}  # by namespace
         self._subset_names: dict[str, tuple[SubsetRoute, ...]] = {}  # by authority
-        self._subset_hosts: dict[tuple[tuple[str, ...], tuple[SubsetRoute, ...]], pb.VirtualHost] = {}
+        self._subset_hosts: dict[_SubsetHostKey, pb.VirtualHost] = {}
         self._routes: dict[str, HopRoute] = {}  # by authority
         self._authorities: dict[HopRoute, set[str]] = {}
         self._hosts: dict[HopRoute, pb.VirtualHost] = {}
@@ -89,17 +91,17 @@ class HopResources:
             or commit.subset_refusals
             or revoked != self._revoked
         ):
-            self._update_subset_hosts()
             closed = {caller: to for each in self._refusals.values() for caller, to in each.items()}
+            self._update_subset_hosts(frozenset(target for to in closed.values() for target in to))
             table = encode_subset_routes(self._subset_callers, revoked, self._subset_hosts.values(), closed)
             yield ResourceChange(ROUTE, table.name, table)
 
-    def _update_subset_hosts(self) -> None:
+    def _update_subset_hosts(self, restricted: frozenset[str]) -> None:
         """Let names with equal routes share a virtual host, so that ports do not repeat the labels."""
         equal: dict[tuple[SubsetRoute, ...], list[str]] = {}
         for authority in sorted(self._subset_names):
             equal.setdefault(self._subset_names[authority], []).append(authority)
-        wanted = ((tuple(authorities), routes) for routes, authorities in equal.items())
+        wanted = ((tuple(authorities), routes, restricted) for routes, authorities in equal.items())
         self._subset_hosts = {key: self._subset_hosts.get(key) or subset_host(*key) for key in wanted}
 
     def _note_routes(self, commit: Commit) -> dict[HopRoute, None]:

@@ -9,6 +9,7 @@ from cryptography import x509
 from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
+from peerd.gateway import envoy_hop
 from peerd.gateway.envoy_groups import GROUP_HEADER
 from peerd.gateway.envoy_hop_routes import CLOSED_HEADER, PORT_HEADER
 from peerd.gateway.envoy_hop_xds import HopResources
@@ -207,3 +208,13 @@ async def test_a_caller_cannot_reach_a_peer_that_its_egress_policy_forbids(tmp_p
             await reached(STABLE, caller=INGRESS, headers={"x-istio-source": "gateway", CLOSED_HEADER: ","})
             == 403
         )
+
+
+@pytest.mark.parametrize(("forbidden", "expected"), [("north", {"v1"}), ("west", 503)])
+async def test_in_a_rollback_the_older_listener_closes_only_peers_that_a_policy_forbids(
+    tmp_path, monkeypatch, forbidden, expected
+):
+    """The listener of release 0.9.0 does not set the header that our routes read."""
+    monkeypatch.setattr(envoy_hop, "CLOSED_HEADER", "x-unread")
+    async with running(tmp_path, refusals={"shop": (forbidden,)}) as reached:
+        assert await reached(STABLE) == expected
