@@ -218,3 +218,15 @@ async def test_in_a_rollback_the_older_listener_closes_only_peers_that_a_policy_
     monkeypatch.setattr(envoy_hop, "CLOSED_HEADER", "x-unread")
     async with running(tmp_path, refusals={"shop": (forbidden,)}) as reached:
         assert await reached(STABLE) == expected
+
+
+def test_a_policy_that_comes_later_gives_the_same_routes_as_one_from_the_start():
+    callers = HopCallers("cluster.local", ("a" * 64,))
+    start = Commit(0, subset_callers=(("", callers),), subset_routes=((OPEN, ROUTES),))
+    policy = (("shop", {"shop": ("west",)}),)
+    early, late = (HopResources(time, "istio-system", "peerd") for _ in range(2))
+
+    expected = list(early.changes(replace(start, subset_refusals=policy), ()))
+
+    assert list(late.changes(start, ())) != expected
+    assert list(late.changes(Commit(1, subset_refusals=policy), ())) == expected
