@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from peerd.cli.main import main
 from tests.real.clusters import NAMESPACE, Cluster, conditions, until
-from tests.real.pods import named, pod_spec
+from tests.real.pods import cpu, named, pod_spec
 
 GATEWAY_API = "gateway.networking.k8s.io"
 CLIENT, WAYPOINT = "client", "waypoint"
@@ -24,9 +24,9 @@ def ordinary(name):
 
 
 def pod(name, answer, labels=None):
-    spec = pod_spec("witness", answer, resources={}, ports=[{"name": "web", "containerPort": 8080}]) | {
-        "terminationGracePeriodSeconds": 0
-    }
+    """Return a server's Pod. Without a CPU request, it would take seconds to answer on full cores."""
+    spec = pod_spec("witness", answer, resources=cpu("25m"), ports=[{"name": "web", "containerPort": 8080}])
+    spec["terminationGracePeriodSeconds"] = 0
     return named("v1", "Pod", name, {"pod": name} | (labels or {})) | {"spec": spec}
 
 
