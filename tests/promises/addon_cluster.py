@@ -60,6 +60,15 @@ def with_weights(sample):
     return mesh_of(reviews, *pods("east", 2), *others, only_asked_names=True)
 
 
+def with_owned_weights():
+    """East's two Pods have uids, so they own their WorkloadEntries. These can then outlast the weights."""
+    trees = [kube_objects.pod(f"east-{number}", "reviews", f"10.4.0.{number + 1}") for number in range(2)]
+    for tree in trees:
+        tree["metadata"]["uid"] = f"uid-of-{tree['metadata']['name']}"
+    reviews = ours(annotations=notes(weights="east=95,west=5"))
+    return mesh_of(reviews, *put_all(*trees, *running_gateway()), routed(ORDINARY), only_asked_names=True)
+
+
 def with_subsets():
     """East's ingress gateway routes to two versions of `reviews`. West and north have both."""
     versions = "v1", "v2"

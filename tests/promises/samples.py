@@ -28,6 +28,7 @@ SIXTH = HERE / "106a1e52"
 SEVENTH = HERE / "eb334267"
 EIGHTH = HERE / "206d294b"
 NINTH = HERE / "1beea571"
+TENTH = HERE / "07be867e"
 RELEASES = {
     "2cf9844": json.loads((HERE / "released.json").read_text()),
     "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
@@ -38,6 +39,7 @@ RELEASES = {
     "eb334267": json.loads((SEVENTH / "released.json").read_text()),
     "206d294b": json.loads((EIGHTH / "released.json").read_text()),
     "1beea571": json.loads((NINTH / "released.json").read_text()),
+    "07be867e": json.loads((TENTH / "released.json").read_text()),
 }
 
 

@@ -5,8 +5,15 @@ import json
 import pytest
 
 from peerd.model.keys import ENTRY_CLUSTER
-from tests.promises.addon_cluster import WEIGHTED, addon_mesh, with_databases, with_weights
-from tests.promises.samples import EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, contains
+from peerd.publish.generated_manifests import written_weight
+from tests.promises.addon_cluster import (
+    WEIGHTED,
+    addon_mesh,
+    with_databases,
+    with_owned_weights,
+    with_weights,
+)
+from tests.promises.samples import EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, TENTH, contains
 from tests.support.builders.drafts import ANY, running_gateway
 from tests.support.builders.generated_objects import NORTH, WEST
 from tests.support.builders.kube_objects import GLOBAL
@@ -171,7 +178,7 @@ async def test_of_these_only_the_entries_that_no_envoy_can_call_go(network):
 
 
 @pytest.mark.parametrize("name", ["autogen.shop.cache", "autogen.shop.orders"])
-@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH, NINTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda folder: folder.name)
 async def test_the_service_entry_of_a_database_keeps_its_address_and_its_endpoints(name, folder):
     released = json.loads((folder / "generated.json").read_text())["databases"]
     (spec,) = (each["object"]["spec"] for each in released if each["object"]["metadata"]["name"] == name)
@@ -190,7 +197,7 @@ def global_names(replica):
 @pytest.mark.parametrize(
     ("folder", "sample", "network"),
     [
-        *((folder, network, network) for folder in (SEVENTH, EIGHTH, NINTH) for network in RELEASED),
+        *((folder, network, network) for folder in (SEVENTH, EIGHTH, NINTH, TENTH) for network in RELEASED),
         (SEVENTH, "spreading", "gateways"),
     ],
 )
@@ -205,7 +212,7 @@ async def test_global_names_stay_and_no_replaced_object_is_left(folder, sample, 
     assert replica.objects.keys() == east.generated.keys()
 
 
-@pytest.mark.parametrize("folder", [EIGHTH, NINTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", [EIGHTH, NINTH, TENTH], ids=lambda folder: folder.name)
 async def test_a_mixed_name_keeps_both_of_its_service_entries(folder):
     east = Addon(ours(GLOBAL, annotations=ANY), *pods("east", 1), routed(HOST)).east
     write(east, *running_gateway())
@@ -217,13 +224,29 @@ async def test_a_mixed_name_keeps_both_of_its_service_entries(folder):
 
 
 @pytest.mark.parametrize("sample", WEIGHTED)
-async def test_the_entries_for_local_weights_stay_until_their_pods_go(sample):
+@pytest.mark.parametrize("folder", [NINTH, TENTH], ids=lambda folder: folder.name)
+async def test_the_entries_for_local_weights_stay_until_their_pods_go(folder, sample):
     """A waypoint forgets a Pod when an entry with its address is deleted."""
     east = with_weights(sample).east
-    replica = Replica(east, json.loads((NINTH / "generated.json").read_text())[sample])
+    replica = Replica(east, json.loads((folder / "generated.json").read_text())[sample])
     entries = {key for key in replica.objects if key.startswith("WorkloadEntry/")}
     await replica.work(30)
     assert len(entries & replica.objects.keys()) == 4
     east.apply(gone("Pod", "shop", pod.key.name) for pod in pods("east", 2))
     await replica.work(30)
     assert entries.isdisjoint(replica.objects)
+
+
+async def test_the_entries_of_weights_that_have_ended_stay_without_effect_until_their_pods_go():
+    east = with_owned_weights().east
+    east.writes = False  # so it knows only the entries that the release has left
+    east.apply([ours(), *(written_weight(key, None) for key in east.generated if "/autogenlocal." in key)])
+    replica = Replica(east, json.loads((TENTH / "generated.json").read_text())["weights that have ended"])
+    released = {key: tree["spec"] for key, tree in replica.objects.items()}
+    east.apply(written_weight(*item) for item in replica.objects.items())
+    await replica.work(30)
+    assert len(released) == 4
+    assert {key: tree["spec"] for key, tree in replica.objects.items()} == released
+    east.apply(gone("Pod", "shop", f"east-{number}") for number in range(2))
+    await replica.work(30)
+    assert replica.objects == {}

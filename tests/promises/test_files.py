@@ -19,14 +19,13 @@ from peerd.operate.install.install_file import read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.machines.folder import read_owner
 from peerd.operate.machines.objects import read_machine
-from tests.promises.samples import EIGHTH, FIFTH, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, THIRD, contains
+from tests.promises.samples import HERE, RELEASES, SECOND, contains
 
 MACHINE = json.loads((SECOND / "machine-objects.json").read_text())
 
 
 def samples(pattern):
-    folders = SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH
-    files = sorted(file for folder in folders for file in folder.glob(pattern))
+    files = sorted(file for commit in RELEASES for file in (HERE / commit).glob(pattern))
     return pytest.mark.parametrize("file", files, ids=lambda file: f"{file.parent.name}/{file.name}")
 
 

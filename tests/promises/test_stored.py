@@ -34,6 +34,7 @@ from tests.promises.samples import (
     SETTINGS,
     SEVENTH,
     SIXTH,
+    TENTH,
     THIRD,
     Restored,
     contains,
@@ -59,6 +60,7 @@ STATES = {
     "eb334267": (SEVENTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "206d294b": (EIGHTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "1beea571": (NINTH / "state", {"share_view": "on", "count_traffic": "off"}),
+    "07be867e": (TENTH / "state", {"share_view": "on", "count_traffic": "off"}),
 }
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
@@ -148,13 +150,13 @@ async def test_a_state_directory_keeps_a_moved_pin(east, release):
     assert west["pinnedIssuers"][0] == expected["cas"]["west"][1]
 
 
-@pytest.mark.parametrize("release", ["eb334267", "206d294b", "1beea571"])
+@pytest.mark.parametrize("release", ["eb334267", "206d294b", "1beea571", "07be867e"])
 async def test_a_state_directory_keeps_its_addresses_and_imports(east, release):
     expected = json.loads((HERE / release / "state" / "expected.json").read_text())
     assert served(await east.ztunnel()) == expected["served"]
 
 
-@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH, NINTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda folder: folder.name)
 async def test_a_snapshot_is_restored(folder, tmp_path, certificates):
     expected = json.loads((folder / "state" / "expected.json").read_text())
     east = Restored(folder / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
@@ -165,6 +167,13 @@ async def test_a_snapshot_is_restored(folder, tmp_path, certificates):
         assert served(await east.ztunnel()) == expected["served"]
     finally:
         await east.close()
+
+
+def test_a_snapshot_says_which_services_have_only_unready_pods():
+    (west,) = decode_snapshot((TENTH / "snapshot").read_bytes()).values()
+    payloads = (each.payload for each in west.stored(0).resources if each.type_url == FEDERATED_SERVICE)
+    unready = {service.name: service.pods_unready for service in map(decode_federated_service, payloads)}
+    assert unready == {"cart": False, "orders": True}
 
 
 async def test_the_config_map_of_imports_keeps_every_field_of_its_services():
@@ -203,7 +212,8 @@ async def test_debug_pages_keep_their_fields_and_metrics_their_names(east, relea
     text = await east.page("/metrics")
     only_with_an_api_server = {
         "peerd_api_requests_total", "peerd_events_total", "peerd_istiod_flags_wrong",
-        "peerd_leftover_secrets", "peerd_writes", "peerd_writes_pending",
+        "peerd_leftover_secrets", "peerd_name_trouble_since", "peerd_troubled_names", "peerd_writes",
+        "peerd_writes_pending",
     }  # fmt: skip
     for name in set(RELEASES[release]["metrics"]) - only_with_an_api_server:
         assert name.removesuffix("_total") in text, name

@@ -20,7 +20,7 @@ from tests.support.rigs.documented import commands
 
 PAGE = "docs/platform/upgrade.md"
 JOIN = f"peerd join --contexts {','.join(ROLES)}"
-LAST, LAST_IMAGE = "1beea571", os.environ.get("PEERD_TEST_LAST_IMAGE", "")
+LAST, LAST_IMAGE = "07be867e", os.environ.get("PEERD_TEST_LAST_IMAGE", "")
 ENTRIES, ENTRIES_IMAGE = "e6ece763", os.environ.get("PEERD_TEST_ENTRIES_IMAGE", "")
 """The last release that wrote each endpoint as a WorkloadEntry."""
 
