@@ -6,7 +6,6 @@ route.
 """
 
 import ipaddress
-import socket
 from collections.abc import Iterator
 
 from google.protobuf.duration_pb2 import Duration
@@ -16,6 +15,7 @@ from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_groups import BY_GROUP, group_metadata
 from peerd.gateway.envoy_packing import number, packed
+from peerd.gateway.envoy_sockets import SocketOption
 from peerd.limits import GATEWAY_POD_BUFFER_BYTES, GATEWAY_SOCKET_BYTES, GATEWAY_TUNNELS, GATEWAY_WINDOW_BYTES
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
@@ -47,8 +47,8 @@ _COMMON = pb.Cluster(
     per_connection_buffer_limit_bytes=number(GATEWAY_POD_BUFFER_BYTES),
     upstream_bind_config=pb.BindConfig(
         socket_options=[
-            pb.SocketOption(level=socket.SOL_SOCKET, name=name, int_value=GATEWAY_SOCKET_BYTES.value)
-            for name in (socket.SO_RCVBUF, socket.SO_SNDBUF)
+            option.set_to(GATEWAY_SOCKET_BYTES.value)
+            for option in (SocketOption.SO_RCVBUF, SocketOption.SO_SNDBUF)
         ]
     ),
     lb_policy=pb.Cluster.ROUND_ROBIN,
@@ -88,14 +88,11 @@ _COMMON = pb.Cluster(
     ),
 ).SerializeToString(deterministic=True)
 
-_TCP_USER_TIMEOUT = 18  # as in Linux, where the gateway runs
 # Keepalive rests while data is unacknowledged, so a busy tunnel would hang for 15 minutes. This ends any
 # tunnel after 30 s of silence. It also counts a Pod that reads nothing, so it suits only HBONE, which always
 # reads. A sidecar stops reading while its application does.
 _TO_HBONE = pb.Cluster(
-    upstream_bind_config=pb.BindConfig(
-        socket_options=[pb.SocketOption(level=socket.IPPROTO_TCP, name=_TCP_USER_TIMEOUT, int_value=30_000)]
-    ),
+    upstream_bind_config=pb.BindConfig(socket_options=[SocketOption.TCP_USER_TIMEOUT.set_to(30_000)]),
     upstream_connection_options=pb.UpstreamConnectionOptions(
         tcp_keepalive=pb.TcpKeepalive(keepalive_time=UInt32Value(value=10))
     ),

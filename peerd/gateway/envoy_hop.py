@@ -4,7 +4,6 @@ Each peer is one Envoy cluster, so all names share its connections. A composite 
 a request to another of these.
 """
 
-import socket
 from collections.abc import Sequence
 
 from google.protobuf.duration_pb2 import Duration
@@ -29,6 +28,7 @@ from peerd.gateway.envoy_hop_routes import (
 from peerd.gateway.envoy_listeners import TUNNEL_LOG, encode_chains, hbone_chain, hbone_manager, set_headers
 from peerd.gateway.envoy_packing import number, packed, resource
 from peerd.gateway.envoy_routes import CALLER_HEADER, LUA_FILTER, issuer_script, script
+from peerd.gateway.envoy_sockets import SocketOption
 from peerd.model.address import parse_ip
 from peerd.model.gateway_config import GatewayListener, ListenerKind
 from peerd.model.hop import HopTarget
@@ -54,7 +54,7 @@ _PINGS = pb.KeepaliveSettings(interval=Duration(seconds=1), timeout=Duration(sec
 # Subsets retry in no other cluster, so they gain little by haste. A far and lossy path can need four seconds.
 _SUBSET_PINGS = pb.KeepaliveSettings(interval=Duration(seconds=1), timeout=Duration(seconds=10))
 # A ping must not wait behind much data, or an upload over a slow network would look like a silent peer.
-_UNSENT = pb.SocketOption(level=socket.IPPROTO_TCP, name=socket.TCP_NOTSENT_LOWAT, int_value=65_536)
+_UNSENT = SocketOption.TCP_NOTSENT_LOWAT.set_to(65_536)
 # Each identity gets its own connections. So if a peer closes one for a caller's fault, no other suffers.
 _POOL_KEY = pb.SetFilterState.FilterStateValue(
     object_key="peerd.caller",

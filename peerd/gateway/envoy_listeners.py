@@ -4,7 +4,6 @@ The listener `hbone` terminates TLS 1.3. Callers must belong to a trust domain i
 Its requests take the routes of envoy_routes.py.
 """
 
-import socket
 from collections.abc import Mapping
 
 from google.protobuf.duration_pb2 import Duration
@@ -19,6 +18,7 @@ from peerd.gateway.envoy_clusters import ADS, CONNECTION_WINDOW
 from peerd.gateway.envoy_groups import GROUP_HEADER, read_group
 from peerd.gateway.envoy_packing import number, packed, resource, seconds
 from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
+from peerd.gateway.envoy_sockets import SocketOption
 from peerd.gateway.open_tunnels import watch_sidecars, watch_tunnels
 from peerd.model.gateway_config import (
     ANY_IPV6,
@@ -125,9 +125,7 @@ def encode_chains(listener: GatewayListener, chains: list[pb.FilterChain]) -> Re
         address=listener.bind, port_value=listener.port, ipv4_compat=listener.bind == ANY_IPV6
     )
     # Callers may be far away. So this limits only the data that is not sent yet, not the data on its way.
-    unsent = pb.SocketOption(
-        level=socket.IPPROTO_TCP, name=socket.TCP_NOTSENT_LOWAT, int_value=limits.GATEWAY_SOCKET_BYTES.value
-    )
+    unsent = SocketOption.TCP_NOTSENT_LOWAT.set_to(limits.GATEWAY_SOCKET_BYTES.value)
     message = pb.Listener(
         name=listener.name,
         address=pb.Address(socket_address=address),
