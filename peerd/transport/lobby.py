@@ -19,6 +19,9 @@ LATE = "it did not send its first message in time"
 # uvloop accepts one connection in each turn of the loop. A probe would then wait in the kernel's queue for
 # thousands of turns behind a flood.
 _ACCEPTS_AT_ONCE = 128
+# The kernel drops further connections while this many wait for `accept`. It is the default maximum of Linux.
+# `socket.SOMAXCONN` would be only 128 in a Python that was built with older headers, such as conda-forge's.
+_BACKLOG = 4096
 _REST_SECONDS = 0.1  # after `accept` has failed for lack of files or memory
 _OUT_OF_ROOM = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 
@@ -85,7 +88,7 @@ class Lobby:
                 listener = socket.socket(fileno=socket.dup(each.fileno()))
                 self._listeners.append(listener)
                 listener.setblocking(False)
-                listener.listen(socket.SOMAXCONN)
+                listener.listen(_BACKLOG)
                 self._listen(listener)
         except OSError:
             self.close()

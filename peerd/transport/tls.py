@@ -318,13 +318,13 @@ def _roots_der(pem: bytes) -> list[bytes]:
 def _as_file(content: bytes) -> Iterator[str]:
     """Yield a path where OpenSSL can read *content*: Python's ssl loads certificates only from files.
 
-    On Linux the path names an anonymous file in memory. Elsewhere it names a temporary file that only peerd's
-    user can read.
+    The path names an anonymous file in memory if this Python can make one, as most builds for Linux can.
+    Otherwise it names a temporary file that only peerd's user can read.
     """
     if hasattr(os, "memfd_create"):
         descriptor = os.memfd_create("peerd-tls")
         path = f"/proc/self/fd/{descriptor}"
-    else:  # pragma: no cover (not Linux)
+    else:
         descriptor, path = tempfile.mkstemp()
     try:
         with os.fdopen(descriptor, "wb", closefd=False) as file:
@@ -332,7 +332,7 @@ def _as_file(content: bytes) -> Iterator[str]:
         yield path
     finally:
         os.close(descriptor)
-        if not path.startswith("/proc/"):  # pragma: no cover (not Linux)
+        if not path.startswith("/proc/"):
             Path(path).unlink()
 
 
