@@ -22,6 +22,7 @@ from peerd.kube.login import log_in
 from peerd.kube.pod_events import PROTOBUF, read_status
 from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 from peerd.model.json_depth import shallow
+from peerd.transport.https import https_context
 
 _RELOAD_SECONDS = 1.0  # the shortest time between two reads of the credentials
 _CONNECT_SECONDS = 10.0
@@ -189,9 +190,7 @@ def _open_session(access: Access) -> aiohttp.ClientSession:
 
     The session ignores the environment: aiohttp would send the passwords of `.netrc`.
     """
-    tls = ssl.create_default_context(cafile=access.ca_file)
-    # By default, Python 3.13 refuses CAs without key identifiers. EKS has such a CA; kubectl accepts it.
-    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    tls = https_context(access.ca_file)
     if access.cert_file:
         tls.load_cert_chain(access.cert_file, access.key_file)
     if not access.verify_ssl:

@@ -17,6 +17,7 @@ from peerd.model.clock import Clock
 from peerd.model.printable import printable
 from peerd.observe.prometheus_query import AnswerError, query, read_answer
 from peerd.observe.traffic import Traffic
+from peerd.transport.https import https_context
 from peerd.transport.tasks import cancel_all
 
 _PATIENCE = 1.0  # seconds that a page waits for Prometheus
@@ -100,9 +101,6 @@ class Prometheus:
 
 def _trust(ca_file: str) -> ssl.SSLContext:
     try:
-        context = ssl.create_default_context(cafile=ca_file or None)
+        return https_context(ca_file or None)
     except OSError as error:
         raise AnswerError(f"{ca_file} has no usable certificates: {error}") from error
-    # Certificates from private CAs often have no key identifiers.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    return context

@@ -10,6 +10,7 @@ import aiohttp
 from peerd import __version__
 from peerd.limits import SOURCE_FILE_BYTES, hit
 from peerd.model.documents import read_json
+from peerd.transport.https import https_context
 
 POLL_SECONDS = 2.0
 _SECONDS = 60.0
@@ -35,13 +36,15 @@ async def read_http(url: str) -> AsyncIterator[list[Any]]:
         UnreadableFileError: the answer is not JSON.
     """
     last, tag = b"", ""
+    tls = await asyncio.to_thread(https_context)  # it reads all CAs of the system
+    tls.set_alpn_protocols(["http/1.1"])
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_SECONDS)) as session:
         while True:
             headers = {"Accept": "application/json", "User-Agent": f"peerd/{__version__}"}
             if tag:
                 headers["If-None-Match"] = tag
             try:
-                async with session.get(url, headers=headers) as response:
+                async with session.get(url, headers=headers, ssl=tls) as response:
                     body = await _read(response)
             except TimeoutError as error:
                 raise HttpFeedError(f"there is no complete answer after {_SECONDS:.0f} s") from error

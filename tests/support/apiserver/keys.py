@@ -1,7 +1,8 @@
-"""The keys and certificates of one API server."""
+"""The keys and certificates of one API server. Like those of EKS, they have no key identifiers."""
 
 import datetime as dt
 import ipaddress
+import ssl
 from pathlib import Path
 
 from cryptography import x509
@@ -45,6 +46,18 @@ def write(root: Path) -> None:
     _write_key(
         root / "accounts.key", rsa.generate_private_key(65537, 2048)
     )  # tokens are RS256, as in every cluster
+
+
+def server_context(root: Path) -> ssl.SSLContext:
+    """Return the TLS of a fake server. Like a real one, it accepts the admin's certificate.
+
+    Python's default context would refuse that from 3.13 on.
+    """
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_verify_locations(root / "ca.pem")
+    tls.load_cert_chain(root / "server.pem", root / "server.key")
+    tls.verify_mode = ssl.CERT_OPTIONAL
+    return tls
 
 
 def _builder(

@@ -35,11 +35,7 @@ class Rig:
         self.certificates, self.config = certificates, directory / "config"
 
     def server(self, handler):
-        files = self.certificates
-        tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(files / "ca.pem"))
-        tls.load_cert_chain(files / "server.pem", files / "server.key")
-        tls.verify_mode = ssl.CERT_OPTIONAL
-        return serving({"/{path:.*}": handler}, tls)
+        return serving({"/{path:.*}": handler}, keys.server_context(self.certificates))
 
     @asynccontextmanager
     async def transport(self, url, *, ca=None, context="main", **user):

@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 import pty
-import ssl
 import sys
 
 import pytest
@@ -83,10 +82,7 @@ async def rig(certificates, tmp_path, monkeypatch):
     (tmp_path / "login").chmod(0o755)
     (tmp_path / ".netrc").write_text("default login me password for-other-servers\n")
     monkeypatch.setenv("HOME", str(tmp_path))
-    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(certificates / "ca.pem"))
-    tls.load_cert_chain(certificates / "server.pem", certificates / "server.key")
-    tls.verify_mode = ssl.CERT_OPTIONAL
-    async with serving({"/{path:.*}": who}, tls) as url:
+    async with serving({"/{path:.*}": who}, keys.server_context(certificates)) as url:
         yield Rig(tmp_path, url)
 
 

@@ -1,13 +1,15 @@
 """The valid answers of an HTTP endpoint, and peerd's messages for invalid ones."""
 
 import json
+from contextlib import aclosing
 
 import pytest
 from aiohttp import web
 
 from peerd.sources import http_feed
 from peerd.sources.choose import choose
-from peerd.sources.http_feed import read_http
+from peerd.sources.http_feed import HttpFeedError, read_http
+from tests.support.apiserver import keys
 from tests.support.fakes.fake_apiserver.kinds import service_entry
 from tests.support.fakes.http_server import serving
 from tests.support.reported import Reported
@@ -73,3 +75,16 @@ async def test_only_the_etag_of_the_last_answer_is_sent(endpoint):
     feed = read_http(endpoint.url)
     assert [await anext(feed) for _ in range(3)] == [[{}], [1], [2]]
     assert endpoint.tags == [None, '"1"', None]
+
+
+async def test_a_private_ca_needs_no_key_identifiers_but_must_be_trusted(tmp_path, monkeypatch):
+    """Python refuses such a CA by default from 3.13 on."""
+    keys.write(tmp_path)
+    server = Endpoint()
+    server.answers = [{"text": json.dumps([ONE])}]
+    async with serving({"/": server.answer}, keys.server_context(tmp_path)) as url:
+        with pytest.raises(HttpFeedError, match="CERTIFICATE_VERIFY_FAILED"):
+            await anext(read_http(url))
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+        async with aclosing(read_http(url)) as feed:
+            assert await anext(feed) == [ONE]
