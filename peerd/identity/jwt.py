@@ -11,9 +11,10 @@ import msgspec
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from jwt import InvalidAlgorithmError, InvalidSignatureError, PyJWS, PyJWTError
 from jwt.algorithms import ECAlgorithm
-from jwt.utils import from_base64url_uint
+from jwt.utils import base64url_decode, from_base64url_uint
 
 from peerd.identity.pem import MIN_RSA_BITS
+from peerd.model.json_depth import is_too_deep
 
 PublicKey = ec.EllipticCurvePublicKey | rsa.RSAPublicKey
 Keys = dict[str, PublicKey]
@@ -32,6 +33,8 @@ def verify(token: str, keys: Keys) -> dict[str, Any]:
 
     Raises JwtError: not a token, an unsupported algorithm, an unknown key, or a wrong signature.
     """
+    if any(map(_is_too_deep, token.split(".", 2)[:2])):
+        raise JwtError("is not a JSON Web Token: its JSON is nested too deeply")
     try:
         header = _JWS.get_unverified_header(token)
         kid = header.get("kid")
@@ -44,9 +47,17 @@ def verify(token: str, keys: Keys) -> dict[str, Any]:
                 return msgspec.json.decode(_JWS.decode(token, key, [algorithm]), type=dict[str, Any])
             except (InvalidAlgorithmError, InvalidSignatureError):
                 continue
-    except (PyJWTError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
+    except (PyJWTError, msgspec.MsgspecError, UnicodeError) as error:
         raise JwtError(f"is not a JSON Web Token: {error}") from error
     raise JwtError(f"has a wrong signature (algorithm {header.get('alg')!r})")
+
+
+def _is_too_deep(part: str) -> bool:
+    """Measure the depth of a token's part. Where a parser gives up depends on the version of Python."""
+    try:
+        return is_too_deep(base64url_decode(part))
+    except ValueError:
+        return False  # PyJWT says what is wrong
 
 
 def sign(claims: dict[str, Any], key: ec.EllipticCurvePrivateKey) -> str:

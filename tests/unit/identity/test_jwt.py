@@ -12,6 +12,7 @@ from jwt import PyJWS
 
 from peerd.identity import jwt
 from peerd.identity.jwt import JwtError
+from peerd.limits import DOCUMENT_DEPTH
 
 KEY = ec.generate_private_key(ec.SECP256R1())
 KEYS = {jwt.key_id(KEY.public_key()): KEY.public_key()}
@@ -94,8 +95,9 @@ def test_an_invalid_token_is_refused(token, message):
         jwt.verify(token, KEYS)
 
 
-def test_deeply_nested_json_is_refused():
-    nested = b'{"a": ' + b"[" * 10_000 + b"]" * 10_000 + b"}"
+@pytest.mark.parametrize("depth", [DOCUMENT_DEPTH.value, 10_000])
+def test_deeply_nested_json_is_refused(depth):
+    nested = b'{"a": ' + b"[" * depth + b"]" * depth + b"}"
     for token in (f"{_b64(nested)}.e30.e30", PyJWS().encode(nested, KEY, "ES256")):
         with pytest.raises(JwtError, match="is not a JSON Web Token"):
             jwt.verify(token, KEYS)
