@@ -94,7 +94,7 @@ def config(tmp_path, istiod, request):
 
 @pytest.fixture
 async def identity(config, istiod, monkeypatch):
-    """Return a running ExternalIdentity. It sleeps until the test calls `look`."""
+    """Return an ExternalIdentity. It works only while the test calls `look`."""
     turns = asyncio.Queue()
     slept = asyncio.Queue()
 
@@ -113,16 +113,18 @@ async def identity(config, istiod, monkeypatch):
         istiod_relays=lambda: client.relays,
     )
     client.own, client.address, client.relays = OWN, config.external_ca, False
-    task = asyncio.ensure_future(client.run(lambda: client.own))
+
+    async def run():
+        await turns.get()  # the test may first change files and settings
+        await client.run(lambda: client.own)
+
+    task = asyncio.ensure_future(run())
 
     async def look():
         """Wake the identity, and return how long it will sleep next."""
-        if slept.empty() and look.turns:
-            turns.put_nowait(None)
-        look.turns += 1
+        turns.put_nowait(None)
         return await slept.get()
 
-    look.turns = 0
     client.look, client.clock = look, clock
     yield client
     await cancel(task)
