@@ -36,7 +36,8 @@ def documents_of(raw: bytes, *, strict: bool) -> list[Any]:
 
     Raises UnreadableFileError if a limit is reached, and yaml.YAMLError if *raw* is not YAML.
     """
-    parser = yaml.CSafeLoader(raw)
+    # On a Python without a wheel of PyYAML, pip may build that without libyaml. Its own parser is slower.
+    parser = yaml.CSafeLoader(raw) if yaml.__with_libyaml__ else yaml.SafeLoader(raw)
     try:
         return _Builder(parser, len(raw), strict=strict).documents()
     finally:
@@ -69,7 +70,7 @@ _TEXT_PER_VALUE = 16  # this many characters count as one more value
 
 
 class _Builder:
-    def __init__(self, parser: yaml.CSafeLoader, size: int, *, strict: bool) -> None:
+    def __init__(self, parser: "yaml.CSafeLoader | yaml.SafeLoader", size: int, *, strict: bool) -> None:
         self._parser = parser
         self._next: Any = parser.get_event
         self._strict = strict

@@ -1,4 +1,4 @@
-"""peerd starts on a build of Python that lacks all optional constants and functions.
+"""peerd starts on a build of Python that lacks all optional constants and functions, and libyaml.
 
 conda-forge builds Python with old headers, so it lacks some that today's Linux has.
 """
@@ -6,10 +6,12 @@ conda-forge builds Python with old headers, so it lacks some that today's Linux 
 import socket
 import subprocess
 import sys
+from urllib.request import urlopen
 
 import pytest
 
 from peerd.gateway.envoy_sockets import SocketOption
+from tests.support.builders.manifests import service
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import PATIENCE, eventually
 
@@ -33,6 +35,7 @@ for module, pattern in OPTIONAL.items():
         delattr(module, name)
         if name in getattr(module, "__all__", ()):
             module.__all__.remove(name)
+sys.modules["yaml._yaml"] = None  # PyYAML without libyaml
 
 import peerd
 
@@ -43,9 +46,9 @@ sys.modules["peerd.cli.main"].main()
 """
 
 
-def test_each_module_imports_and_peerd_becomes_ready(tmp_path):
+def test_each_module_imports_and_peerd_serves_a_manifest(tmp_path):
     (tmp_path / "manifests").mkdir()
-    (tmp_path / "manifests/shop.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: shop}}")
+    (tmp_path / "manifests/shop.yaml").write_text(service("cart", 1, everywhere=True))
     xds, peer, http = (f"127.0.0.1:{port}" for port in unused_ports(3))
     command = [sys.executable, "-c", POOR_PYTHON, "serve", "--source=dir:manifests", "--state-dir=state"]
     command += ["--log-format=json", f"--xds-addr={xds}", f"--peer-addr={peer}", f"--http-addr={http}"]
@@ -55,6 +58,8 @@ def test_each_module_imports_and_peerd_becomes_ready(tmp_path):
     try:
         eventually(lambda: process.poll() is not None or '"ready"' in log.read_text())
         assert process.poll() is None, log.read_text()
+        with urlopen(f"http://{http}/debug/names", timeout=PATIENCE) as answer:
+            assert b"cart.shop.mesh.internal" in answer.read(), log.read_text()
     finally:
         process.terminate()
         process.wait(PATIENCE)
