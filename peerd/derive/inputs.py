@@ -7,6 +7,8 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from msgspec.structs import replace
+
 from peerd.derive.incremental.engine import Engine, Input
 from peerd.derive.local.mesh import (
     ONLY,
@@ -78,6 +80,7 @@ from peerd.model.record import shared
 from peerd.model.rollout import Rollout, RolloutKey
 from peerd.model.routing import Probed
 
+_NO_STATUS = Service().status
 _RECENT_PODS = 256  # a list is sorted by name, so similar Pods follow each other
 
 # One change for the engine: an input, a key, and the record (None deletes it).
@@ -259,6 +262,8 @@ class Inputs:
                 yield self.mesh_texts, name, obj.data.get("mesh") if isinstance(obj, ConfigMap) else None
             case "ServiceExport" if not self._settings.service_exports:
                 return
+            case "Service" if isinstance(obj, Service):  # peerd writes its status, and must not follow that
+                yield self.services, name, replace(obj, status=_NO_STATUS)
             case _ if kind in ATTACHED_KINDS:
                 yield self.attached, f"{kind}/{name}", obj
             case _ if kind in self._by_kind:
