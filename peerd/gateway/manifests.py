@@ -388,7 +388,8 @@ def _deployment(
         "lifecycle": {"preStop": {"sleep": {"seconds": settings.drain + EXIT_SECONDS // 2}}},
         "volumeMounts": mounts[:1],
         "securityContext": _CONTAINED,
-        "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}},
+        # As much as a replica of peerd, so that its work cannot take the CPU time that calls need.
+        "resources": {"requests": {"cpu": "250m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}},
     }
     spec = {
         "serviceAccountName": gateway.service_account,
