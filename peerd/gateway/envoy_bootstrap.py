@@ -19,6 +19,7 @@ from peerd.model.gateway_config import (
     GATEWAY_NAME,
     HEALTH_PORT,
     PLACE,
+    PROBE_STATISTICS,
     READY_PATH,
     STATS_PATH,
     STATS_PORT,
@@ -31,6 +32,7 @@ _TYPES = "type.googleapis.com/envoy."
 _USELESS = [
     *({"contains": each} for each in (".circuit_breakers.", ".lb_", ".upstream_flow_")),
     {"safe_regex": {"regex": r".*\.ejections_[^a].*"}},  # of these, keep only `ejections_active`
+    {"safe_regex": {"regex": rf".*\.{PROBE_STATISTICS}\.upstream_rq_([^5].*|5[^x].*)"}},  # keep only `5xx`
 ]
 _HTTP_MANAGER = f"{_TYPES}extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"
 _INTERNAL_LISTENERS = {  # bridges are such listeners

@@ -17,7 +17,14 @@ from peerd.gateway.envoy_packing import packed, resource
 from peerd.gateway.envoy_routes import add_script, audience_lists, refusal, script
 from peerd.limits import GATEWAY_WITHDRAWN, hit
 from peerd.model.audience import Audience
-from peerd.model.gateway_config import CHOSEN_CLUSTERS, GatewayCluster, LocalEgress, OwnGateway
+from peerd.model.gateway_config import (
+    CHOSEN_CLUSTERS,
+    PROBE_AGENT,
+    PROBE_STATISTICS,
+    GatewayCluster,
+    LocalEgress,
+    OwnGateway,
+)
 from peerd.model.resource import ROUTE, Resource
 from peerd.xds.core.protobuf import version_of
 
@@ -128,6 +135,8 @@ def watch_tunnels(manager: pb.HttpConnectionManager, *, inbound: bool) -> None:
         DIRECTION=direction,
         GROUP_HEADER=GROUP_HEADER,
         ROUTE_CHOOSES=ROUTE_CHOOSES,
+        PROBE_AGENT=PROBE_AGENT,
+        PROBE_STATISTICS=PROBE_STATISTICS,
     )
     config = packed("extensions.filters.http.lua.v3.Lua", pb.Lua(default_source_code=source))
     manager.http_filters.insert(0, pb.Filter(name=RULES, typed_config=config))

@@ -89,6 +89,9 @@ function envoy_on_request(handle)
   if age then -- the tunnels of a pool should not all end at once
     headers:replace("x-envoy-upstream-stream-duration-ms", ("%.0f"):format(age * math.random(800, 1000)))
   end
+  if DIRECTION == "inbound" and headers:get("user-agent") == PROBE_AGENT then -- see failed_tunnels.py
+    headers:replace("x-envoy-upstream-alt-stat-name", PROBE_STATISTICS)
+  end
   local source = DIRECTION == "inbound" and headers:get("x-istio-source")
   tunnel.is_waypoint, tunnel.has_group = source == "waypoint", source and headers:get(GROUP_HEADER) ~= nil
   if tunnel.is_waypoint or tunnel.has_group then

@@ -28,6 +28,12 @@ BIND_ADDRESS = "BIND_ADDRESS"
 PLACE = "LOCALITY"  # `<region>/<zone>/<subzone>`; empty: that of the Pod's node
 
 
+PROBE_AGENT = "peerd-probe"
+"""The user agent of a probe's tunnel."""
+PROBE_STATISTICS = "probe"
+"""A gateway counts the answers to probes once more under this name, so that they can be told from calls."""
+
+
 def statistics_name(name: str) -> str:
     """Return a host or an authority as it appears in a gateway's statistics."""
     return name.replace(".", "_").replace(":", "_")

@@ -2,6 +2,8 @@
 
 Every replica of peerd reads every gateway Pod. A gateway could push its failures only to the replica that
 configures it, and peers may be connected to another one.
+
+Only calls count. If a failed probe made a name suspect, it would cause more probes from all clusters.
 """
 
 import asyncio
@@ -15,7 +17,7 @@ from aiohttp.http import HttpProcessingError
 
 from peerd.limits import GATEWAY_COUNTERS_BYTES, hit
 from peerd.model.changes import Change, FailedTunnelsChange
-from peerd.model.gateway_config import STATS_PATH, STATS_PORT
+from peerd.model.gateway_config import PROBE_STATISTICS, STATS_PATH, STATS_PORT
 from peerd.transport.address import join_address
 
 log = structlog.get_logger("peerd.probe")
@@ -23,11 +25,12 @@ log = structlog.get_logger("peerd.probe")
 READ_SECONDS = 5.0
 _SUSPECT_ROUNDS = 6  # after a host's last failure. So no caller can make its summary change often
 _MISSED_ROUNDS = 6  # in a row, before a Pod counts as unreadable. A pause of peerd costs only one
-_QUERY = {"usedonly": "", "filter": "upstream_cx_(connect_fail|none_healthy)$"}
-_SAMPLE = re.compile(rb'^\w+\{envoy_cluster_name="([\w-]+)_\d+"\} (\d{1,20})$', re.MULTILINE)
+_QUERY = {"usedonly": "", "filter": rf"^cluster\.[^.]+(\.{PROBE_STATISTICS})?\.upstream_rq_5xx$"}
+_SAMPLE = re.compile(rb'^(\w+)\{[^}]*\benvoy_cluster_name="([\w-]+)_\d+"[^}]*\} (\d{1,20})$', re.MULTILINE)
+_OF_PROBES = f"envoy_cluster_{PROBE_STATISTICS}_".encode()
 
 Failures = Mapping[str, int]
-"""How often a gateway has failed to reach each host, by `statistics_name`."""
+"""How many calls a gateway has failed to bring to each host, by `statistics_name`."""
 
 
 async def read_failures(ip: str) -> Failures:
@@ -46,9 +49,9 @@ async def read_failures(ip: str) -> Failures:
         raise OSError(str(error)) from None
     failures: dict[str, int] = {}
     for sample in _SAMPLE.finditer(page):
-        host = sample[1].decode()
-        failures[host] = failures.get(host, 0) + int(sample[2])
-    return failures
+        host, sign = sample[2].decode(), -1 if sample[1].startswith(_OF_PROBES) else 1
+        failures[host] = failures.get(host, 0) + sign * int(sample[3])
+    return {host: count for host, count in failures.items() if count}
 
 
 @dataclass(slots=True)

@@ -14,6 +14,7 @@ from cryptography import x509
 from h2.exceptions import H2Error
 
 from peerd.limits import PROBE_FRAMES, hit
+from peerd.model.gateway_config import PROBE_AGENT
 from peerd.probes.base import TUNNEL_REFUSED, GatewayError, ProbeError, identity_problem
 from peerd.transport.dial import OURS_NOT_VALID, DialError, connect, greet, start_tls
 from peerd.transport.http2_frames import MAX_PAYLOAD
@@ -140,7 +141,7 @@ class Connection:
         # End an older tunnel if the workload has not. A reset of the last one could overtake its last bytes.
         if len(self._recent) > _UNFINISHED:
             self._recent.popleft().abort()
-        self._recent.append(await self._http.connect(authority, {"user-agent": "peerd-probe"}))
+        self._recent.append(await self._http.connect(authority, {"user-agent": PROBE_AGENT}))
         return self._recent[-1]
 
 

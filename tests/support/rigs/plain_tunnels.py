@@ -108,11 +108,11 @@ async def echoes(pipe: Pipe) -> bool:
         return False
 
 
-async def passes(gateway: tuple[str, int], material: TlsMaterial, authority: str) -> bool:
+async def passes(gateway: tuple[str, int], material: TlsMaterial, authority: str, **headers: str) -> bool:
     """Return whether a new caller reaches a Pod that echoes."""
     try:
         async with connected(gateway, material) as http:
-            return await echoes(await http.connect(authority, {}))
+            return await echoes(await http.connect(authority, headers))
     except (HboneError, OSError):
         return False
 

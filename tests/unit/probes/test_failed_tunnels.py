@@ -46,15 +46,20 @@ def test_new_failures_at_any_pod_count_for_a_while_and_a_silent_pod_ends_the_pro
     assert len(told) == 7
 
 
-async def test_a_real_envoy_names_the_hosts_that_it_could_not_reach(tmp_path):
+async def test_a_real_envoy_names_the_hosts_that_calls_could_not_reach_and_counts_no_probe(tmp_path):
     block = address_block()
     clusters = {"web.shop:80": [f"{block}.10"], "dead-1.shop:80": [f"{block}.11"], "empty.shop:80": []}
     gateway = StaticEnvoy(tmp_path, clusters)
     caller = material(gateway.ca, "spiffe://cluster.local/ns/web/sa/front")
     async with Pod(f"{block}.10", echo), gateway.running():
-        for authority in (*clusters, "made-up.shop:80"):
-            assert await passes(gateway.hbone, caller, authority) is (authority == "web.shop:80")
-        assert set(await read_failures(gateway.hbone[0])) == {"dead-1_shop", "empty_shop"}
+        for headers, failed in (
+            ({"user-agent": "peerd-probe"}, {}),
+            ({}, {"dead-1_shop": 1, "empty_shop": 1}),
+        ):
+            for authority in (*clusters, "made-up.shop:80"):
+                has_passed = await passes(gateway.hbone, caller, authority, **headers)
+                assert has_passed is (authority == "web.shop:80")
+            assert await read_failures(gateway.hbone[0]) == failed
 
 
 @pytest.mark.parametrize(
