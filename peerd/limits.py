@@ -152,15 +152,27 @@ PEER_OBJECTS = Limit("peer_objects", 65_000, "objects",
     "Further objects are not written. A problem on the peer's link says so.",
     "Counts the objects that one peer causes in this cluster. A service causes up to three, and a Pod on"
     " this cluster's network one. So 5,000 services and 50,000 Pods fit.")
+RETURNING_NAMES = Limit("returning_names", 20, "Services/s",
+    "Calls return to a peer in turns. Calls that fail, or that need its Pods, do not wait.",
+    "This and the next four limits share one budget. Work for up to 5 s is done at once, and more waits 5 s.")
+HEALTH_REASONS = Limit("health_reasons", 20, "Services/s",
+    "The Services show the new health in turns, after a minute. The link shows it at once.",
+    "Counts changes of health that move no call, as when all peers fail together.")
+RENEWED_NAMES = Limit("renewed_names", 20, "names/s",
+    "Envoys renew their connections in turns, and so long they may keep dead ones.",
+    "Each new connection costs two TLS handshakes. A gateway or Pod that stops does not wait.")
 STATUS_REWRITES = Limit("status_rewrites", 20, "Services/s",
-    "The statuses wait for 5 s, and then take turns.",
+    "The statuses take turns.",
     "The loss of a peer changes the status of every Service, just when moving their calls needs the CPU.")
-PROMPT_STATUSES = Limit("prompt_statuses", 100, "Services",
-    "The status of a Service follows only a fault that lasts for two minutes. The link shows it at once.",
-    "Counts our Services that a peer serves too. One short fault would rewrite each of them twice.")
 FAULT_REWRITES = Limit("fault_rewrites", 5, "Services/s",
     "The statuses take turns. Services without any path come first.",
     "Applies above `prompt_statuses`, when a fault has lasted, or has been over, for two minutes.")
+SLOW_PROBES_S = Limit("slow_probes_seconds", 60, "s",
+    "Returns, renewals and statuses go on, although a gateway still answers late.",
+    "If they need more than 5 s of their budget, they wait while probes are slow, because CPU time is short.")
+PROMPT_STATUSES = Limit("prompt_statuses", 100, "Services",
+    "The status of a Service follows only a fault that lasts for two minutes. The link shows it at once.",
+    "Counts our Services that a peer serves too. One short fault would rewrite each of them twice.")
 FIRST_STATUS_S = Limit("first_status_seconds", 60, "s",
     "A new Service gets its first status after this time without a change of the status, and without another"
     " new Service in its namespace. In all, it waits at most three times as long.",
@@ -208,12 +220,19 @@ MEASURED_PATHS = Limit("measured_paths", 8, "addresses/s",
 CONNECTION_RENEWALS = Limit("connection_renewals", 5, "renewals",
     "The next renewal waits for up to two minutes, and so long Envoys may keep dead connections.",
     "Counts over ten minutes: the silences of each peer, and the replicas of our gateway that turn unready.")
+STORED_RENEWALS_BYTES = Limit("stored_renewals_bytes", 64 * _KIB, "bytes",
+    "Envoys renew their connections a second time, a minute later.",
+    "Replicas share in an annotation which names were renewed. Each takes about 6 bytes there.")
 PROBED_PEERS = Limit("probed_peers", 5, "peers/s",
     "Calls leave a cluster later if its gateway answers and its workloads do not.",
     "Up to 20 peers are asked every 4 s whether any workload answers.")
 PROBED_SERVICES = Limit("probed_services", 10, "services/s",
     "Services take turns, so calls leave a single broken one later.",
     "Counts services that are suspect or broken, or whose cluster reports no failed tunnels.")
+GATEWAY_PROBES = Limit("gateway_probes", 20, "tunnels/s",
+    "The services of that peer take turns, so calls leave a single broken one later.",
+    "Counts probes of single services, from all clusters together. So with n peers, each gateway gets 1/n of"
+    " it from us, after a burst of 30. A slow gateway gets one in 4 s.")
 PROBE_CONNECTIONS = Limit("probe_connections", 4, "connections/s",
     "Probes of single services wait, and a check ends after three attempts.",
     "Counts retries and new connections, after a burst of 500. Peers and services each have this budget.")

@@ -39,6 +39,7 @@ from peerd.model.resource import (
     AUTHORIZATION,
     ResourceChange,
 )
+from peerd.model.work_budget import WorkBudget
 from peerd.observe.own_traffic import OwnTraffic
 from peerd.observe.page.history import History
 from peerd.observe.peer_dials import PeerDials
@@ -85,10 +86,13 @@ class Components:
             sends_addresses=config.mode.serves_ztunnels,
         )
         self.world = World(derivation_settings(config))
-        self.pipeline = Pipeline(self.world, self.store, self._committed, self._for_gateways)
+        budget = WorkBudget(lambda: self.paths.are_slow())  # noqa: PLW0108 (the paths are made later)
+        self.pipeline = Pipeline(self.world, self.store, self._committed, self._for_gateways, budget)
         self._hop = LocalHop(config, parts, self.pipeline.submit)
 
-        own_cluster = OwnCluster(config, parts, parts.kube, self.pipeline.submit) if parts.kube else None
+        own_cluster = (
+            OwnCluster(config, parts, parts.kube, self.pipeline.submit, budget) if parts.kube else None
+        )
         self.own_cluster = own_cluster
         publishing = None if own_cluster is None else own_cluster.publishing
         permit = AlwaysAllowed() if publishing is None else publishing.lease
@@ -112,12 +116,11 @@ class Components:
             publish=self._publish_queued,
             owner=self.world.own_addresses.owner,
             registry=self.registry,
+            budget=budget,
             peer_changed=self._peer_changed,
         )
         self._snapshots = self.federation.snapshots(permit, partial(self.problems.replace, "snapshot"))
-        self._dead_connections = DeadConnections(
-            parts.clock, self.federation.renew_connections, self.pipeline.submit
-        )
+        self._dead_connections = DeadConnections(parts.clock, budget, self.federation, self.pipeline.submit)
         self.paths = PeerPaths(
             parts,
             self.federation,
@@ -196,6 +199,7 @@ class Components:
             clock=self.parts.clock,
             of_link=self.federation.knowledge,
             exchange_probes=self.paths.agreement.exchange,
+            renewals=self._dead_connections,
             emit=self.pipeline.submit,
         )
 

@@ -2,12 +2,16 @@
 
 When a replica of our gateway goes, the Envoys of peers renew their connections, and so do ours that call
 through it. When connections to a peer have fallen silent, ours renew those that were open at that time.
+
+A gateway's only replica may be unready just because it is busy. New connections would reach it too, so peers
+renew theirs only once another replica is ready.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from math import inf
+from typing import Protocol
 
 import structlog
 
@@ -18,7 +22,8 @@ from peerd.model.clock import Clock
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.retry import TokenBucket
-from peerd.model.routing import OWN_GATEWAY, Reason
+from peerd.model.routing import OWN_GATEWAY, Reason, Renewed
+from peerd.model.work_budget import WorkBudget
 from peerd.peering.core.connection_renewals import RenewalCounts
 
 log = structlog.get_logger("peerd.probe")
@@ -32,6 +37,19 @@ _SAME_SILENCE = 3.0  # seconds; the addresses of one gateway report one silence 
 _Key = tuple[str, str]
 
 
+class Exports(Protocol):
+    """The renewals that we ask of peers."""
+
+    def renew_connections(self, delay: float, *, is_urgent: bool) -> int:
+        """Make their Envoys renew all connections after *delay* seconds. Return the number of services."""
+
+    def renewed_exports(self) -> list[str]:
+        """As `RenewalCounts.to_store`."""
+
+    def follow_renewed_exports(self, names: Collection[str]) -> None:
+        """As `RenewalCounts.follow_store`."""
+
+
 @dataclass(slots=True)
 class _Pool:
     """The connections of our Envoys for one hostname and peer."""
@@ -41,24 +59,22 @@ class _Pool:
 
 
 class DeadConnections:
-    """Starts renewals, within a limit for each gateway.
-
-    Args:
-        renew_exports: makes the Envoys of peers renew all their connections, after the given seconds.
-        emit: gives derivation each step of our own Envoys.
-    """
+    """Starts renewals, within a limit for each gateway. *emit* gives derivation each step of our Envoys."""
 
     def __init__(
         self,
         clock: Clock,
-        renew_exports: Callable[[float], None],
+        budget: WorkBudget,
+        exports: Exports,
         emit: Callable[[list[RenewedPartsChange]], None],
     ) -> None:
-        self._clock, self._renew_exports, self._emit = clock, renew_exports, emit
+        self._clock, self._exports, self._emit = clock, exports, emit
         self._pools: dict[_Key, _Pool] = {}
         self._removed_at: dict[_Key, float] = {}
-        self._counts = RenewalCounts[_Key]()
-        self._stopping: set[str] = set()
+        self._counts = RenewalCounts[_Key](budget)
+        self._has_read_store = False
+        self._replicas: dict[str, bool] = {}  # of our gateway, and whether each stops
+        self._unready: set[str] = set()  # those whose loss the peers have not been told of
         self._has_work = asyncio.Event()
         # By gateway:
         self._wanted: dict[str, float] = {}  # connections from before this time may be dead
@@ -66,21 +82,36 @@ class DeadConnections:
 
     def committed(self, commit: Commit) -> None:
         now = self._clock.monotonic()
-        self._has_work.set()
         for key, gateway in commit.envoy_pools:
             if gateway is None:
                 self._removed_at[key] = now
+                self._has_work.set()
             else:
                 self._removed_at.pop(key, None)
                 self._pools.setdefault(key, _Pool(gateway, now)).gateway = gateway
         self._follow_hop(commit, now)
+        if commit.gateway_replicas:
+            self._follow_replicas(commit, now)
+
+    def _follow_replicas(self, commit: Commit, now: float) -> None:
+        had_none = not self._has_ready_replica()
         for pod, is_stopping in commit.gateway_replicas:
-            if is_stopping is None and pod not in self._stopping:
+            if is_stopping is not None:
+                self._replicas[pod] = is_stopping
+                if had_none:
+                    self._unready.discard(pod)  # it is back, and so are its connections
+            elif not self._replicas.pop(pod, False):
                 self._wanted[OWN_GATEWAY] = now
-            (self._stopping.add if is_stopping else self._stopping.discard)(pod)
+                self._unready.add(pod)
+        if had_none and self._unready and self._has_ready_replica():
+            self._wanted[OWN_GATEWAY] = now
         if any(is_stopping for _, is_stopping in commit.gateway_replicas):
             # This has no limit, because a Pod stops only once, and its drain does not wait.
-            self._renew(OWN_GATEWAY, inf, "a replica of our gateway stops")
+            self._renew_own_gateway("a replica of our gateway stops", is_urgent=True)
+        self._has_work.set()
+
+    def _has_ready_replica(self) -> bool:
+        return not all(self._replicas.values())
 
     def _follow_hop(self, commit: Commit, now: float) -> None:
         """Renew connections through the local hop once more, after their hostname has left a lossy peer.
@@ -90,8 +121,9 @@ class DeadConnections:
         """
         lossy = ((key, to.route) for (key, _), to in commit.routes if to and to.route.reason is Reason.LOSSY)
         if left := {key for key, route in lossy if not route.share}:
-            pools = (key for key, to in self._pools.items() if key[0] in left and to.gateway == OWN_GATEWAY)
-            self._counts.begin(((key, _REPLICAS_APART) for key in pools), now)
+            pools = (key for key in self._pools_of(OWN_GATEWAY) if key[0] in left)
+            self._counts.begin(pools, now + _REPLICAS_APART, is_urgent=True)
+            self._has_work.set()
 
     def note_silence(self, link: ObjectKey, time: float) -> None:
         """Record that connections to a peer's gateway were silent at *time*, and that new ones work."""
@@ -99,6 +131,18 @@ class DeadConnections:
         if gateway not in self._renewed or time > self._renewed[gateway][0] + _SAME_SILENCE:
             self._wanted[gateway] = max(time, self._wanted.get(gateway, time))
             self._has_work.set()
+
+    def to_store(self) -> Renewed:
+        pools = (key for key in self._counts.to_store() if key in self._pools)
+        return Renewed(tuple(pools), tuple(self._exports.renewed_exports()))
+
+    def follow_store(self, stored: Renewed) -> None:
+        now, at_once = self._clock.monotonic(), not self._has_read_store
+        self._has_read_store = True
+        self._counts.follow_store(stored.pools, now, at_once=at_once)
+        self._emit_parts(stored.pools if at_once else ())
+        self._exports.follow_renewed_exports(stored.exports)
+        self._has_work.set()
 
     async def run(self) -> None:
         while await self._has_work.wait():
@@ -109,14 +153,20 @@ class DeadConnections:
 
     def tick(self) -> None:
         now = self._clock.monotonic()
-        for key in [key for key, time in self._removed_at.items() if now - time >= _REMOVED_SECONDS]:
+        gone = [key for key, time in self._removed_at.items() if now - time >= _REMOVED_SECONDS]
+        reset = [key for key in gone if self._counts.parts(key)]
+        for key in gone:  # Envoys have no connection left, so the count can start again
             del self._removed_at[key]
             self._pools.pop(key, None)
+            self._counts.forget(key)
         self._renewed = {key: last for key, last in self._renewed.items() if not last[1].is_full(now)}
         for gateway, time in list(self._wanted.items()):
             self._renew_within_limit(gateway, time, now)
-        if stepped := self._counts.due(now):
-            self._emit([RenewedPartsChange(key, self._counts.parts(key)) for key in stepped])
+        self._emit_parts([*reset, *self._counts.due(now)])
+
+    def _emit_parts(self, keys: Collection[_Key]) -> None:
+        if keys:
+            self._emit([RenewedPartsChange(key, self._counts.parts(key)) for key in keys])
 
     def _renew_within_limit(self, gateway: str, time: float, now: float) -> None:
         most = CONNECTION_RENEWALS.value
@@ -126,20 +176,30 @@ class DeadConnections:
             return
         del self._wanted[gateway]
         if gateway == OWN_GATEWAY:
-            self._renew(gateway, inf, "a replica of our gateway is no longer ready")
-        elif not self._renew(gateway, time, "open connections fell silent"):
-            return
-        limit.take(now)
-        self._renewed[gateway] = time, limit
+            names = self._renew_own_gateway("a replica of our gateway is no longer ready", is_urgent=False)
+        else:
+            names = len(pools := self._pools_of(gateway, opened_before=time))
+            self._counts.begin(pools, now, is_urgent=False)
+            _report(gateway, "open connections fell silent", names)
+        if names:
+            limit.take(now)
+            self._renewed[gateway] = time, limit
 
-    def _renew(self, gateway: str, opened_before: float, cause: str) -> bool:
-        """Start the renewals for one gateway, and return whether our own Envoys need any."""
-        pools = [key for key, to in self._pools.items() if to.gateway == gateway and to.since < opened_before]
+    def _renew_own_gateway(self, cause: str, *, is_urgent: bool) -> int:
+        """Start the renewals for our gateway, and return for how many names."""
         # Until the load balancer has noticed, new connections would reach the lost replica again.
-        delay = DRAIN_NOTICE_SECONDS if gateway == OWN_GATEWAY else 0
-        self._counts.begin(((key, delay) for key in pools), self._clock.monotonic())
-        if gateway == OWN_GATEWAY:
-            self._renew_exports(delay)
-        if pools or gateway == OWN_GATEWAY:
-            log.info("connections_renewed", gateway=gateway, cause=cause)
-        return bool(pools)
+        names = len(pools := self._pools_of(OWN_GATEWAY))
+        self._counts.begin(pools, self._clock.monotonic() + DRAIN_NOTICE_SECONDS, is_urgent=is_urgent)
+        if is_urgent or (self._unready and self._has_ready_replica()):
+            self._unready.clear()
+            names += self._exports.renew_connections(DRAIN_NOTICE_SECONDS, is_urgent=is_urgent)
+        _report(OWN_GATEWAY, cause, names)
+        return names
+
+    def _pools_of(self, gateway: str, *, opened_before: float = inf) -> list[_Key]:
+        return [key for key, to in self._pools.items() if to.gateway == gateway and to.since < opened_before]
+
+
+def _report(gateway: str, cause: str, names: int) -> None:
+    if names:
+        log.info("connections_renewed", gateway=gateway, cause=cause, names=names)

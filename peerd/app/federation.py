@@ -1,7 +1,7 @@
 """Peering: the imports and exports of one peerd, and its connections to peers."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -36,7 +36,9 @@ from peerd.model.federation import (
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.traffic import EncodedTotals
+from peerd.model.work_budget import WorkBudget
 from peerd.peering.access import PeerAuthorizer, PeerLocations
+from peerd.peering.core.connection_renewals import RenewalCounts
 from peerd.peering.core.heartbeat import heartbeat_rules
 from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.linking import Announced, allow_list
@@ -79,6 +81,7 @@ class Federation:
         publish: waits until the emitted changes are derived, and sends them to clients.
         owner: returns the local object that owns a given address; empty if there is none.
         registry: lists the streams of peers.
+        budget: paces the renewals of connections that we ask of peers.
         peer_changed: receives the key of a Gateway when the state of its peer changes.
 
     Raises:
@@ -98,6 +101,7 @@ class Federation:
         publish: Callable[[], Awaitable[None]],
         owner: Callable[[bytes], str],
         registry: ConnectionRegistry,
+        budget: WorkBudget | None = None,
         peer_changed: Callable[[ObjectKey], None] | None = None,
     ) -> None:
         self._config = config
@@ -111,6 +115,7 @@ class Federation:
         self._publish = publish
         self._owner = owner
         self._locations = PeerLocations()
+        self._renewal_counts = RenewalCounts[str](budget or WorkBudget())
         local = LocalCluster(
             config.cluster_id, config.system_namespace, lineage, domain=config.cluster_domain
         )
@@ -235,7 +240,7 @@ class Federation:
             rules=self._rules,
             accepted=self._accepted,
         )
-        dialer, exports = Dialer(shared), ExportAnnouncer(service.commit, parts.clock)
+        dialer, exports = Dialer(shared), ExportAnnouncer(service.commit, parts.clock, self._renewal_counts)
         self._connections = _Connections(dialer, authorizer, service, exports)
         service.commit_info(info)
         unsent: dict[str, Any] = {field: tuple(changes.items()) for field, changes in self._unsent.items()}
@@ -267,10 +272,20 @@ class Federation:
 
     # -- commits and Gateways ----------------------------------------------------------------------------
 
-    def renew_connections(self, delay: float) -> None:
-        """Make the Envoys of peers renew their connections to all our services, after *delay* seconds."""
+    def renew_connections(self, delay: float, *, is_urgent: bool) -> int:
+        """Make the Envoys of peers renew their connections to all our services. Return their number."""
+        if self._connections is None:
+            return 0
+        return self._connections.exports.renew_all(delay, is_urgent=is_urgent)
+
+    def renewed_exports(self) -> list[str]:
+        return self._renewal_counts.to_store()
+
+    def follow_renewed_exports(self, names: Collection[str]) -> None:
+        now = self._parts.clock.monotonic()
+        self._renewal_counts.follow_store(names, now, at_once=self._connections is None)
         if self._connections is not None:
-            self._connections.exports.renew_all(delay)
+            self._connections.exports.put(())
 
     def committed(self, commit: Commit) -> None:
         """Send the exports of a commit to peers, and apply the links that the commit changed."""
@@ -502,7 +517,7 @@ class _Connections:
             self.authorizer.set_importers(importers)
             self.service.authorize_again(lambda _cluster, _identity: True)
         if commit.exports or commit.renewals:
-            self.exports.put(commit.exports, [(name, 0) for name in commit.renewals])
+            self.exports.put(commit.exports, commit.renewals)
         if commit.flat_exports:
             self.service.commit_workloads(commit.flat_exports, same_segment=False)
         if commit.segment_flat_exports:

@@ -106,6 +106,10 @@ class PeerPaths:
             )
         return with_affected(facts, self.affected.get(key, Affected()))
 
+    def are_slow(self) -> bool:
+        """Return whether some gateway answers late, or peerd itself is short of CPU time."""
+        return self._prober.is_any_slow()
+
     def quality(self, key: ObjectKey) -> PathQuality | None:
         """Return the round trip and the loss on the way to a peer's gateway, if they are known."""
         return self._prober.results(key).quality()

@@ -238,7 +238,7 @@ class Peerd(Components):
         await self._serve_mirrors()
         self._not_ready = ""
         self._ready.set()
-        self.pipeline.new_services.start(self.world.inputs.services.values)
+        self.pipeline.start_pacing()
         log.info("ready", addresses=len(self.store.collection(ADDRESS)))
         self._run(self.identity.proof.run(self.identity.own))
         self._run(self._trust.run())

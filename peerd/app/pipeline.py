@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from itertools import chain, count
 
 from peerd.app.new_services import NewServices
+from peerd.app.paced_health import PacedHealth
 from peerd.derive.commit import Commit
 from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.derive.world import World
@@ -26,6 +27,7 @@ from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
+from peerd.model.work_budget import WorkBudget
 from peerd.transport.tasks import Slice, is_set_within
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
@@ -96,6 +98,7 @@ class Pipeline:
         on_commit: called with each commit after its resources are stored. The changes that it returns go
             first in the next batch, so that a new address is served without delay.
         encode_more: encodes a commit's resources for clients other than ztunnels.
+        budget: paces the changes of health that end no failing calls.
     """
 
     def __init__(
@@ -104,6 +107,7 @@ class Pipeline:
         store: ResourceStore,
         on_commit: Callable[[Commit], Awaitable[Sequence[Change]]],
         encode_more: Callable[[Commit], Iterable[ResourceChange]] = lambda _commit: (),
+        budget: WorkBudget | None = None,
     ) -> None:
         self._world = world
         self._store = store
@@ -117,6 +121,7 @@ class Pipeline:
         self._done = asyncio.Event()  # set after the next batch
         self._stored = 0  # the last revision of the store
         self.new_services = NewServices()
+        self._health = PacedHealth(world.waiting_health, budget or WorkBudget())
         self.revisions = 0
         self.triggers: Counter[str] = Counter()
         """For each reason, the number of batches that changed resources. A batch can have several reasons."""
@@ -141,16 +146,35 @@ class Pipeline:
         if self._queue:
             await self._done.wait()
 
+    def start_pacing(self) -> None:
+        """From now on, new Services and changes of health may wait. `idle` does not wait for the latter."""
+        self.new_services.start(self._world.inputs.services.values)
+        self._world.let_health_wait()
+
     async def run(self) -> None:
         while True:
-            await is_set_within(self._wake, self.new_services.seconds_left(_now()))
+            await self._wait_for_work()
             self._wake.clear()
             await self._run_batch()
+            self._health.release(_now())
             if not self._world.idle:  # a large change continues in the next batch
                 self._wake.set()
                 await asyncio.sleep(0)
             elif not (self._wake.is_set() or self.new_services.waiting):
                 self._idle.set()
+
+    async def _wait_for_work(self) -> None:
+        while True:
+            for_services, for_health = self.new_services.seconds_left(_now()), self._health.seconds_left
+            if for_health is None or (for_services is not None and for_services <= for_health):
+                await is_set_within(self._wake, for_services)
+                return
+            if await is_set_within(self._wake, for_health):
+                return
+            self._health.release(_now())
+            if not self._world.idle:
+                self._idle.clear()
+                return
 
     async def _run_batch(self) -> None:
         done, self._done = self._done, asyncio.Event()
@@ -169,6 +193,7 @@ class Pipeline:
         while not self._world.work(work.is_over):
             await work.pause()
         commit = self._world.commit()
+        self._health.count_urgent(_now())
         if not self._world.has_more_steps:
             self.new_services.end(_now())
         if await self._store_resources(commit):

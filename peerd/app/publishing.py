@@ -31,6 +31,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.work_budget import WorkBudget
 from peerd.observe.debug import PublishingView
 from peerd.peering.peers import PeerTable
 from peerd.publish.conditions import problem
@@ -61,6 +62,7 @@ class Publishing:
         *,
         clock: Clock,
         source: random.Random,
+        budget: WorkBudget,
     ) -> None:
         self._config = config
         self._clock = clock
@@ -88,6 +90,7 @@ class Publishing:
         self._statuses = StatusPublisher(
             self.writer,
             clock=clock,
+            budget=budget,
             peer=self._peer_facts,
             path=self._path_facts,
             gateway=self._gateway_facts,

@@ -22,7 +22,7 @@ This file connects the collections, in dependency order. The rules are in these 
     incremental/     the engine that runs all of them
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from peerd.derive.attachments.protections import Protections
@@ -72,6 +72,7 @@ from peerd.derive.objects.istiod_limits import MisreadPolicies, SidecarCallers
 from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault, keyed
+from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.backend_steering import BackendSteering
 from peerd.derive.routing.backends import Backends, SubsetStatus
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
@@ -84,6 +85,7 @@ from peerd.derive.routing.refused_requests import RefusedRequests
 from peerd.derive.routing.served_names import ServedNames
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import affected_by_links, by_link, unusual_routes
+from peerd.derive.routing.urgency import Urgencies
 from peerd.derive.routing.weights import Weights
 from peerd.derive.subsets.assignments import SubsetAssignments
 from peerd.derive.subsets.clusters import clusters_of_subsets
@@ -128,6 +130,8 @@ class World:
         exports = self._export(given)
         self._departures = Departures(self.engine, given, exports) if settings.mode.has_mirrors else None
         tables = self._route(given, exports)
+        self.waiting_health, self._routing = self.global_services.accepted.waiting, tables.routing
+        self._assignments: Mapping[str, LoadAssignment] = {}
         left_out = LeftOutPeers(self.engine, given, tables.routing.ranks)
         obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
         self._commit_as("obstacles", obstacles.table)
@@ -327,6 +331,7 @@ class World:
         differences = self._compare_policies(given, tables, offers)
         generation = self._generation(given, tables)
         assignments, mirrors, gateway, subsets = generation.for_addon(self.flat.owned)
+        self._assignments = assignments.values
         self._commit_as("hop_replicas", gateway.probed)
         self._commit_as("gateway_egress", gateway.egress.table)
         self._report(*gateway.diagnostics(engine, assignments))
@@ -456,6 +461,14 @@ class World:
     def has_more_steps(self) -> bool:
         """Whether the last commit has brought a peer's new health to only some services (mode addon)."""
         return self.engine.has_more_steps
+
+    def let_health_wait(self) -> None:
+        """From now on, a new health that ends no failing call waits in `waiting_health` for its release."""
+
+        def has_entries(key: str) -> bool:
+            return key in self._assignments and self._assignments[key].name.has_entries
+
+        Urgencies(self.global_services, self._routing, has_entries).start(self.waiting_health)
 
     def apply(self, changes: Iterable[Change]) -> None:
         """Queue changes for the next batch. May be called at any time."""

@@ -29,6 +29,7 @@ REPORT = "mirrors.peerd.io/replica-"
 PROBES = "mirrors.peerd.io/probes-"
 LINKS = "mirrors.peerd.io/links"
 TAKEN = "mirrors.peerd.io/taken"
+RENEWED = "mirrors.peerd.io/renewed"
 RETRIED = "mirrors.peerd.io/retried"
 TO_RESTART = "mirrors.peerd.io/istiods-to-restart"
 

@@ -118,6 +118,10 @@ class FederatedService(Record, frozen=True):
     pods_unready: bool = False  # it has Pods, but none that is ready and that peers can call
 
     @property
+    def is_renewing(self) -> bool:
+        return 0 < self.renewed_parts < RENEWAL_PARTS
+
+    @property
     def may_serve_http(self) -> bool:
         """Whether Envoys may read HTTP on one of the ports, and so reuse their connections."""
         return any(port.app_protocol not in {AppProtocol.TCP, AppProtocol.TLS} for port in self.ports)

@@ -21,17 +21,25 @@ LOSSY = "Lossy"
 OWN_GATEWAY = "local"
 """Stands in place of a link's key for connections that Envoys open to this cluster's gateway."""
 
+MOST_COMPARED_CLUSTERS = 64
+"""With more clusters, finding out whether a change of health can wait would cost more than it saves."""
+
 
 class Health(IntEnum):
     """The state of a path to a peer. Lower is better."""
 
     GOOD = 0  # it answers, or nothing is known against it
     RECOVERING = 1  # it answers again, but not for long enough
-    LOSSY = 2  # it answers, but has lost many packets within the last minute
-    STALE = 3  # no probe judges it, and the peer's control plane is silent
-    PAST_WAYPOINT = 4  # its waypoint is down, and only ours has a grant to reach its Pods
-    FAILING = 5
-    NO_ADDRESS = 6
+    FLAPPING = 2  # the same, after it has failed more than once within a few minutes
+    LOSSY = 3  # it answers, but has lost many packets within the last minute
+    STALE = 4  # no probe judges it, and the peer's control plane is silent
+    PAST_WAYPOINT = 5  # its waypoint is down, and only ours has a grant to reach its Pods
+    FAILING = 6
+    NO_ADDRESS = 7
+
+    @property
+    def is_returning(self) -> bool:
+        return self in {Health.RECOVERING, Health.FLAPPING}
 
 
 class PathQuality(Record, frozen=True, rename="camel"):
@@ -92,6 +100,7 @@ class Probed(Record, frozen=True):
     addresses: tuple[ProbedAddress, ...] = ()
     pods: Health | None = None  # of a peer on our own network
     services: Mapping[str, Health] = {}  # those that are not good, by `<namespace>/<name>`
+    may_follow: bool = False  # another peer has just failed or returned, and this one may do so too
 
 
 class ProbeNote(Record, frozen=True, omit_defaults=True):
@@ -99,6 +108,13 @@ class ProbeNote(Record, frozen=True, omit_defaults=True):
 
     missed: Mapping[str, float] = {}  # the paths that are not good here
     reached: Mapping[str, float] = {}  # by `<replica> <path>`: those that it misses, and that answer here
+
+
+class Renewed(Record, frozen=True, omit_defaults=True):
+    """The counts of renewed connections that stand at their far end (peering/core/connection_renewals.py)."""
+
+    pools: tuple[tuple[str, str], ...] = ()  # as in `Commit.envoy_pools`
+    exports: tuple[str, ...] = ()  # `<namespace>/<name>`
 
 
 class Reason(StrEnum):

@@ -19,7 +19,7 @@ from peerd.model.resource import (
     Resource,
     ResourceChange,
 )
-from peerd.peering.core.connection_renewals import ConnectionRenewals
+from peerd.peering.core.connection_renewals import ConnectionRenewals, RenewalCounts
 from peerd.peering.core.messages import DIGEST_NAME, Sync, SyncState, encode_sync, parse_offer
 from peerd.peering.core.resources import (
     PEER_INFO_NAME,
@@ -215,23 +215,30 @@ class ExportAnnouncer:
     It also announces each step by which peers renew their connections (core/connection_renewals.py).
     """
 
-    def __init__(self, announce: Callable[[Iterable[ExportChange]], None], clock: Clock) -> None:
+    def __init__(
+        self, announce: Callable[[Iterable[ExportChange]], None], clock: Clock, counts: RenewalCounts[str]
+    ) -> None:
         self._announce = announce
         self._clock = clock
         self._steady = SteadyExports()
-        self._renewals = ConnectionRenewals()
+        self._renewals = ConnectionRenewals(counts)
         self._timer: asyncio.TimerHandle | None = None
         self._closed = False
 
-    def put(self, changes: Iterable[ExportChange], renewals: Iterable[tuple[str, float]] = ()) -> None:
+    def put(self, changes: Iterable[ExportChange], renewals: Iterable[str] = ()) -> None:
+        """*renewals* are the services that a Pod has left. It still gets requests, so these cannot wait."""
         if not self._closed:
             now = self._clock.monotonic()
             urgent = self._renewals.put(self._steady.put(changes, now))
-            self._renewals.begin(renewals, now)
+            self._renewals.begin(renewals, now, is_urgent=True)
             self._send(urgent)
 
-    def renew_all(self, delay: float) -> None:
-        self.put((), [(name, delay) for name in self._renewals.http_services()])
+    def renew_all(self, delay: float, *, is_urgent: bool) -> int:
+        """Return the number of services."""
+        names = self._renewals.http_services()
+        self._renewals.begin(names, self._clock.monotonic() + delay, is_urgent=is_urgent)
+        self.put(())
+        return len(names)
 
     def close(self) -> None:
         self._closed = True

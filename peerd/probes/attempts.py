@@ -46,7 +46,7 @@ class WorkloadCheck:
         self._group = group
         self._targets = targets
         self._in_part = in_part
-        self._made = 0
+        self.attempts = 0
         self._arrived = 0  # the attempts that no fault of the gateway has stopped
         self._sent_away = 0  # those whose connection the gateway has refused or ended
         self._failure = "no answer"
@@ -54,12 +54,12 @@ class WorkloadCheck:
     @property
     def is_conclusive(self) -> bool:
         """Whether a failure is that of the workloads. Gateways have checks of their own."""
-        return 2 * self._arrived > self._made
+        return 2 * self._arrived > self.attempts
 
     @property
     def was_sent_away(self) -> bool:
         """Whether the gateway has refused or ended the connections, instead of being slow."""
-        return 2 * self._sent_away > self._made
+        return 2 * self._sent_away > self.attempts
 
     async def run(self, attempts: int) -> str:
         """Return why nothing answers, or the empty string.
@@ -71,12 +71,12 @@ class WorkloadCheck:
         return await check(self._attempt, [*waits, SECONDS - sum(waits)])
 
     async def _attempt(self) -> str:
-        if self._made >= _ALWAYS and not (self._arrived and self._has_budget()):
+        if self.attempts >= _ALWAYS and not (self._arrived and self._has_budget()):
             return self._failure
         group, target = self._group, next(self._targets, None)
         if target is None or target.service is None or target not in group.targets:
             return self._failure  # it was removed meanwhile
-        self._made += 1
+        self.attempts += 1
         position, target.position = target.position, target.position + 1
         if group.kind.is_direct:
             failure = await self._ask_endpoint(target, target.endpoint(group.kind, position))
@@ -93,7 +93,7 @@ class WorkloadCheck:
         ip, account = ip_text(endpoint.addresses[0]), endpoint.service_account or "default"
         identity = SpiffeId(endpoint.trust_domain or "cluster.local", endpoint.namespace, account)
         self._arrived += 1
-        self._begin(target, is_extra=self._made > 1)
+        self._begin(target, is_extra=self.attempts > 1)
         try:
             await self._dialling.resolve_announced(ip)
         except OSError as error:
@@ -112,7 +112,7 @@ class WorkloadCheck:
         has_arrived = False
         try:
             # A retry needs a new connection, which may lead to another replica of the gateway.
-            connection = await self._dialling.probe.enter(*gateway, new=self._made > 1)
+            connection = await self._dialling.probe.enter(*gateway, new=self.attempts > 1)
             self._begin(target, is_extra=connection.is_new)
             has_arrived = self._dialling.clock.monotonic() - began < _SLOW_GATEWAY
             self._arrived += has_arrived
@@ -126,7 +126,7 @@ class WorkloadCheck:
 
     def _begin(self, target: Target, *, is_extra: bool) -> None:
         self._group.note_attempt(target)
-        if is_extra and self._made > self._dialling.free and self._has_budget():
+        if is_extra and self.attempts > self._dialling.free and self._has_budget():
             self._dialling.budget.take(self._dialling.clock.monotonic())
 
     def _has_budget(self) -> bool:

@@ -27,7 +27,7 @@ class Checks:
 
     @property
     def answers(self) -> bool:
-        return self.health in {Health.GOOD, Health.RECOVERING, Health.LOSSY}
+        return self.health is not None and self.health <= Health.LOSSY
 
     def forgive(self) -> None:
         """Let the next answer count at once."""
@@ -44,7 +44,7 @@ class Checks:
         if not failure and is_pooled and now < self._stalled_until(returned_at):
             failure = STALLED
         if failure:
-            if health in {Health.GOOD, Health.LOSSY}:
+            if self.answers:
                 self._relapses = self._relapses + 1 if now - self.since < FORGIVEN_SECONDS else 1
             health = Health.FAILING
         elif is_lossy:
@@ -54,7 +54,7 @@ class Checks:
         elif not self._relapses:
             health = Health.GOOD  # it has never failed after it answered, so it need not wait
         elif health is Health.FAILING:
-            health = Health.RECOVERING
+            health = Health.RECOVERING if self._relapses == 1 else Health.FLAPPING
         elif now - returned_at >= STABLE_SECONDS[min(self._relapses, len(STABLE_SECONDS)) - 1]:
             health = Health.GOOD
         if health is not self.health:
@@ -66,7 +66,7 @@ class Checks:
     def has_just_returned(self, now: float) -> bool:
         """Return whether the path is recovering from a failure, or has recovered a moment ago."""
         is_recent = self.health is Health.GOOD and now - self.since < STABLE_SECONDS[0]
-        return self.health is Health.RECOVERING or (is_recent and self._relapses > 0)
+        return (self.health is not None and self.health.is_returning) or (is_recent and self._relapses > 0)
 
     def _stalled_until(self, returned_at: float) -> float:
         """Return the time until which connections from before a silence may hang, with any new call in them.

@@ -17,13 +17,14 @@ from peerd.model.clock import Clock
 from peerd.model.federation import NetworkGateway
 from peerd.model.gateway_history import host_port_text
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.routing import Health, ProbedLink, ProbedService
+from peerd.model.routing import MOST_COMPARED_CLUSTERS, Health, ProbedLink, ProbedService
 from peerd.peering.targets import Resolve
 from peerd.probes.base import Probe
 from peerd.probes.checks import FORGIVEN_SECONDS, Checks
+from peerd.probes.gateway_checks import GatewayChecks
 from peerd.probes.handshakes import find_failure
 from peerd.probes.held_connections import HeldConnections
-from peerd.probes.loss import GatewayChecks, LossMeter
+from peerd.probes.loss import LossMeter
 from peerd.probes.pace import DirectChecks, Rate, Tasks, check, check_or_knock
 from peerd.probes.results import Address, LinkResults
 from peerd.probes.workloads import WorkloadProber
@@ -35,6 +36,9 @@ GATEWAY_SECONDS = 1.0
 LOOKUP_SECONDS = 5.0
 _FEW = 4  # addresses. Unlike a ztunnel, a gateway does not log partial handshakes
 _WAITS = (1.0, 1.0, 1.5)  # of the three attempts of a check
+# After so many slow checks in a row, further handshakes would only make a gateway slower.
+_STAYS_SLOW, _SLOW_WAITS = 4, (2.5, 1.0)
+_OVERDUE_SECONDS = 1.0
 
 _T = TypeVar("_T")
 
@@ -70,13 +74,20 @@ class Prober:
         self._keep_waits_until = 0.0
         self._probe: Probe
         self._links: dict[ObjectKey, LinkResults] = {}
+        self._began: dict[GatewayChecks, float] = {}  # of each running check
+        self._slow: set[ObjectKey] = set()  # links whose gateway was slow at its last check
         self._tasks = Tasks()  # each is owned by the object that it fills
         self._direct = DirectChecks(clock)
         self._lookups = Rate(clock, PROBED_ADDRESSES)
-        self._workloads = WorkloadProber(clock, self._tasks, self._direct, self.results, changed)
+        self._workloads = WorkloadProber(clock, self._tasks, self._direct, self._links, changed)
 
     def results(self, key: ObjectKey) -> LinkResults:
         return self._links.get(key) or LinkResults()
+
+    def is_any_slow(self) -> bool:
+        """Return whether some gateway answers late. All do if peerd itself is short of CPU time."""
+        self._slow = {key for key in self._slow if self.results(key).is_slow(self._clock.monotonic())}
+        return bool(self._slow)
 
     async def run(self, probe: Probe) -> None:
         self._probe = probe
@@ -186,22 +197,48 @@ class Prober:
 
         async def ask(*, in_part: bool) -> str:
             attempt = partial(find_failure, self._probe, ip, port, None if in_part else identity)
-            with checks.loss.timing_a_check():
+            self._began[checks] = self._clock.monotonic()
+            try:
+                if checks.answers and checks.is_slow(self._clock.monotonic(), checks=_STAYS_SLOW):
+                    return await check(attempt, _SLOW_WAITS)
                 if checks.health is Health.GOOD:
                     return await check_or_knock(attempt, _WAITS, partial(self._probe.knock, ip, port))
-                return await check(
-                    attempt, _WAITS if checks.health in {None, Health.LOSSY} else [sum(_WAITS)]
-                )
+                is_patient = checks.health in {None, Health.LOSSY}
+                return await check(attempt, _WAITS if is_patient else [sum(_WAITS)])
+            finally:
+                checks.note_duration(self._clock.monotonic() - self._began.pop(checks))
 
         def note(failure: str, began: float) -> None:
-            before = checks.health, checks.failure, address.replaced
-            link.note(address, checks, failure, began=began, now=self._clock.monotonic())
+            now, answered = self._clock.monotonic(), checks.answers
+            before = checks.health, checks.failure, address.replaced, checks.follows_until
+            link.note(address, checks, failure, began=began, now=now)
+            if checks.is_slow(now):
+                self._slow.add(key)
             if failure and before[0] is Health.GOOD and checks.since - began >= sum(_WAITS):
                 self._end_waits(link, checks)
-            if (checks.health, checks.failure, address.replaced) != before:
+            if before[0] is not None and answered is not checks.answers:
+                self._mark_followers(link, now, has_failed=answered)
+            if (checks.health, checks.failure, address.replaced, checks.follows_until) != before:
                 self._report(key, host_port_text((ip, port)), checks, before[0])
 
         await self._direct.repeat(ask, checks, note, GATEWAY_SECONDS, few=_FEW)
+
+    def _mark_followers(self, first: LinkResults, now: float, *, has_failed: bool) -> None:
+        """Note which gateways may fail or return together with the *first*, as when the fault is ours.
+
+        Calls need not hurry to such a gateway, or away from it, before its next result.
+        """
+        if len(self._links) > MOST_COMPARED_CLUSTERS:
+            return
+        for key, link in self._links.items():
+            for checks in link.gateway_checks() if link is not first else ():
+                if has_failed:
+                    may_follow = checks.answers and now - self._began.get(checks, now) > _OVERDUE_SECONDS
+                else:
+                    may_follow = checks.health is Health.FAILING
+                if may_follow and checks.follows_until is None:
+                    checks.follows_until = now if has_failed else now + sum(_WAITS)
+                    self._changed(key)
 
     def _end_waits(self, link: LinkResults, slow: Checks) -> None:
         """If a gateway got too *slow* while another peer waited for its calls, let neither wait any longer.
@@ -212,11 +249,9 @@ class Prober:
         if (now := self._clock.monotonic()) < self._keep_waits_until:
             return
         others = (
-            to for other in self._links.values() if other is not link for to in other.addresses.values()
+            checks for other in self._links.values() if other is not link for checks in other.gateway_checks()
         )
-        if waited := [
-            checks for to in others for checks in to.records.values() if checks.has_just_returned(now)
-        ]:
+        if waited := [checks for checks in others if checks.has_just_returned(now)]:
             self._keep_waits_until = now + FORGIVEN_SECONDS
             for checks in (slow, *waited):
                 checks.forgive()

@@ -1,6 +1,7 @@
 """What the checks of one link add up to: for routing (D60), for outdated links (D46) and for status."""
 
 from collections.abc import Collection, Iterable, Iterator
+from math import inf
 
 from peerd.derive.imports.health import address_text
 from peerd.model.address import Workload, parse_ip
@@ -8,12 +9,18 @@ from peerd.model.federation import Answers, HostPort, NetworkGateway
 from peerd.model.gateway_history import host_port
 from peerd.model.routing import Health, PathQuality, Probed, ProbedAddress, ProbedLink
 from peerd.probes.checks import Checks
-from peerd.probes.loss import GatewayChecks
+from peerd.probes.gateway_checks import GatewayChecks
 from peerd.probes.services import Group, Kind, Target
 from peerd.publish.gateway_conditions import Path, PathFacts
 
+_SLOW_TUNNEL = 1.0  # seconds, beside the six round trips that a probe of a workload may need
 _NAMED = 5  # the maximum number of failures in a message
-_ANSWERING = {Health.GOOD: Path.REACHED, Health.RECOVERING: Path.RECOVERING, Health.LOSSY: Path.LOSSY}
+_ANSWERING = {
+    Health.GOOD: Path.REACHED,
+    Health.RECOVERING: Path.RECOVERING,
+    Health.FLAPPING: Path.RECOVERING,
+    Health.LOSSY: Path.LOSSY,
+}
 
 
 class Address:
@@ -72,6 +79,7 @@ class LinkResults:
         self.targets: dict[str, Target] = {}
         self.endpoints: dict[str, Workload] = {}
         self.groups: dict[Kind, Group] = {}
+        self.asked_until = -inf  # checks of single services have used the gateway's share up to this time
         # From the other replicas (agreement.py). A path is named by its address, its Kind or its service.
         self._confirmed: Collection[str] = frozenset()
         self._missed_elsewhere: Collection[str] = frozenset()
@@ -95,10 +103,22 @@ class LinkResults:
         """Whether packet loss on the way to the gateway may explain that a workload does not answer."""
         return any(checks.loss.is_losing for checks in self._in_use())
 
+    def is_slow(self, now: float) -> bool:
+        """Return whether the gateway answers late, although its packets arrive."""
+        return any(checks.is_slow(now) for checks in self._in_use())
+
+    def is_slow_for(self, group: Group, now: float) -> bool:
+        """Return whether the gateway, or all workloads of *group* behind it, answer late."""
+        path = self.quality()
+        return self.is_slow(now) or group.seconds > _SLOW_TUNNEL + 6 * (path.round_trip if path else 0)
+
     def quality(self) -> PathQuality | None:
         """Return the figures of the worst IP address among those that get the calls, if it is measured."""
         measured = (checks.loss.quality for checks in self._in_use())
         return max(filter(None, measured), key=lambda to: (to.loss, to.round_trip), default=None)
+
+    def gateway_checks(self) -> Iterator[GatewayChecks]:
+        return (checks for address in self.addresses.values() for checks in address.records.values())
 
     def _in_use(self) -> list[GatewayChecks]:
         every = [checks for to in self._sorted() if not to.gateway.spare for checks in to.records.values()]
@@ -132,7 +152,7 @@ class LinkResults:
 
     def was_watched(self, time: float) -> bool:
         """Whether we have known the peer since *time*: its gateway was good, or its Pods were probed."""
-        gateways = (checks for address in self.addresses.values() for checks in address.records.values())
+        gateways = self.gateway_checks()
         return any(checks.health is Health.GOOD and checks.since <= time for checks in gateways) or any(
             group.checks.health is not None and group.checks.since <= time for group in self.groups.values()
         )
@@ -171,7 +191,8 @@ class LinkResults:
         if pods not in {None, Health.GOOD} and all(len(each.namespaces()) == 1 for each in direct):
             pods = Health.GOOD  # one namespace does not speak for endpoints that cannot be probed
         services = {name: health for group in self.groups.values() for name, health in self._faults(group)}
-        probed = Probed(addresses, pods, services)
+        following = {checks.follows_until is not None for checks in self._in_use()}
+        probed = Probed(addresses, pods, services, may_follow=following == {True})
         return None if probed == Probed() else probed
 
     def answers(self) -> Answers | None:
@@ -191,9 +212,11 @@ class LinkResults:
         facts, groups = self._address_facts(), self._groups(direct=False)
         if facts.path not in _ANSWERING.values():
             return facts
-        recovering = Path.RECOVERING if facts.path is Path.REACHED else facts.path
-        paths = {Health.FAILING: Path.WORKLOADS_UNREACHABLE, Health.RECOVERING: recovering}
-        path = paths.get(self._best(groups) or Health.GOOD, facts.path)
+        health, path = self._best(groups) or Health.GOOD, facts.path
+        if health is Health.FAILING:
+            path = Path.WORKLOADS_UNREACHABLE
+        elif health.is_returning and path is Path.REACHED:
+            path = Path.RECOVERING
         return PathFacts(path, "; ".join([facts.message, *self._failures(groups)]))
 
     def flat_facts(self, network: str) -> PathFacts:

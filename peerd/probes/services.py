@@ -2,7 +2,7 @@
 
 import math
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import Enum
 from itertools import cycle, islice
 
@@ -19,6 +19,7 @@ SAMPLE = 20
 """If so many namespaces have stopped answering, and no other one answers, the rest need not be asked."""
 NEW_SECONDS = 30.0
 """How long a peer's gateway and ztunnels may take to learn of a service that it has announced."""
+_SKIPPED_GROUPS = 16  # at most for one check, because thousands of peers may be away
 
 
 class Kind(Enum):
@@ -94,6 +95,7 @@ class Group:
         self.link = link
         self.kind = kind
         self.checks = Checks()
+        self.seconds = 0.0  # that the last check through the gateway took
         self.targets: dict[Target, None] = {}
         self.shared: dict[Target, None] = {}  # those that another cluster has too
         self._samples: dict[str, Target] = {}  # one of `shared` for each namespace
@@ -202,11 +204,15 @@ class FairQueue:
             if not namespaces:
                 del self._groups[group]
 
-    def take(self) -> tuple[Group, Target]:
-        group, namespaces = next(iter(self._groups.items()))
-        self._groups.move_to_end(group)
-        namespace = next(iter(namespaces))
-        waiting = namespaces[namespace] = namespaces.pop(namespace)
-        target = waiting[0]
-        self.discard(group, target)
-        return group, target
+    def take(self, has_room: Callable[[Group], bool]) -> tuple[Group, Target] | None:
+        """Return the next service, or None if the next few groups have no room for a check."""
+        for group in list(islice(self._groups, _SKIPPED_GROUPS)):
+            self._groups.move_to_end(group)
+            if has_room(group):
+                namespaces = self._groups[group]
+                namespace = next(iter(namespaces))
+                waiting = namespaces[namespace] = namespaces.pop(namespace)
+                target = waiting[0]
+                self.discard(group, target)
+                return group, target
+        return None

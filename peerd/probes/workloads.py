@@ -3,17 +3,20 @@
 One check asks whether any service of a peer answers. It finds a fault of the whole cluster within seconds,
 however many services there are. While it succeeds, a service that another cluster has too is also checked by
 itself if the peer names it as suspect. Where no peer can tell us, all such services take turns.
+
+All clusters probe the same gateways. So each gateway gets only its share of our checks of single services,
+and hardly any while it is slow: they would prove little, and make it slower.
 """
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from itertools import repeat
 
 import structlog
 
 from peerd.derive.imports.imported_services import import_key
-from peerd.limits import PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, PROBES, hit
+from peerd.limits import GATEWAY_PROBES, PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, PROBES, hit
 from peerd.model.address import Workload
 from peerd.model.clock import Clock
 from peerd.model.kube.meta import ObjectKey
@@ -34,7 +37,9 @@ POD_SECONDS = 3.0  # for a whole peer on our own network, where no gateway's che
 RESTING_SECONDS = 4.0  # between two checks among all services that nobody suspects
 _ATTEMPTS = 10  # a gateway chooses the Pod. With one bad Pod of two, one check in a thousand meets only that
 _GROUP_ATTEMPTS = 30
+_WHILE_SLOW = 3  # attempts through a slow gateway
 _AT_ONCE = 6  # checks of services in their first second. A peerd that lacks CPU time must not start more
+_GATEWAY_BURST = 30  # of GATEWAY_PROBES
 _BURST = 500  # of PROBE_CONNECTIONS
 _GATEWAY_FIRST = 0.5  # seconds to wait while no address of a gateway has answered
 _START_SECONDS = 5.0  # services that arrive so soon after our start, or a peer's return, are only new to us
@@ -42,20 +47,20 @@ _PATIENCE = 3  # checks in a row that the gateway did not let in
 
 
 class WorkloadProber:
-    """Fills the `groups` of each link's results. *results* returns those of a link."""
+    """Fills the `groups` of the results of *links*."""
 
     def __init__(
         self,
         clock: Clock,
         tasks: Tasks,
         direct: DirectChecks,
-        results: Callable[[ObjectKey], LinkResults],
+        links: Mapping[ObjectKey, LinkResults],
         changed: Callable[[ObjectKey], None],
     ) -> None:
         self._clock = clock
         self._tasks = tasks
         self._direct = direct
-        self._results = results
+        self._links = links
         self._changed = changed
         # Each has its own budget, so that broken services cannot weaken the checks of whole peers.
         self._for_groups: Dialling
@@ -81,6 +86,9 @@ class WorkloadProber:
         self._for_groups, self._for_services = dialling(free=2), dialling(free=0)
         self._tasks.start(self, self._serve_queues)
         self._tasks.start(self._resting, self._wake_resting)
+
+    def _results(self, key: ObjectKey) -> LinkResults:
+        return self._links.get(key) or LinkResults()
 
     # -- what is checked ---------------------------------------------------------------------------------
 
@@ -188,12 +196,17 @@ class WorkloadProber:
     async def _follow_through_gateway(self, group: Group) -> None:
         refused = 0
         while True:
-            began = await self._group_rate.turn()
             if not self._results(group.link).entrances():
                 await asyncio.sleep(_GATEWAY_FIRST)
                 continue
+            began = await self._group_rate.turn()
             check = WorkloadCheck(self._for_groups, group, group.candidates(began))
-            failure = await check.run(1 if refused >= _PATIENCE else _attempts(group))
+            is_slow = self._results(group.link).is_slow(began)
+            attempts = min(_attempts(group), _WHILE_SLOW) if is_slow else _attempts(group)
+            failure = await check.run(1 if refused >= _PATIENCE else attempts)
+            group.seconds = self._clock.monotonic() - began
+            if failure and not self._results(group.link).entrances():
+                continue  # the gateway's own checks have explained it
             if not failure or (check.is_conclusive and refused < _PATIENCE):
                 self._note(group, failure, began)
             refused = refused + 1 if failure and not check.is_conclusive else 0
@@ -261,11 +274,33 @@ class WorkloadProber:
 
     def _start_next(self, queues: Iterable[FairQueue]) -> None:
         for queue in queues:
-            while queue:
-                group, target = queue.take()
+            while taken := queue.take(self._has_room):
+                group, target = taken
                 if group.checks.answers:  # otherwise `_note` queues it again when the peer is back
+                    is_slow = self._results(group.link).is_slow_for(group, self._clock.monotonic())
+                    self._charge(group, max(self._share(), SERVICE_SECONDS * is_slow))
                     self._tasks.start(target, partial(self._check_service, group, target))
                     return
+
+    def _has_room(self, group: Group) -> bool:
+        """Return whether the gateway of *group* may get another check of a single service."""
+        if group.kind.is_direct or not group.checks.answers:
+            return True
+        link, now = self._results(group.link), self._clock.monotonic()
+        if link.asked_until > now + (0 if link.is_slow_for(group, now) else _GATEWAY_BURST * self._share()):
+            hit(GATEWAY_PROBES)
+            return False
+        return bool(link.entrances())
+
+    def _charge(self, group: Group, seconds: float) -> None:
+        """Use up *seconds* of the gateway's share."""
+        if not group.kind.is_direct:
+            link = self._results(group.link)
+            link.asked_until = max(link.asked_until, self._clock.monotonic()) + seconds
+
+    def _share(self) -> float:
+        """Return the seconds between two attempts at one gateway. Its peers are about as many as ours."""
+        return len(self._links) / GATEWAY_PROBES.value
 
     async def _check_service(self, group: Group, target: Target) -> None:
         began, checks = self._clock.monotonic(), target.checks or Checks()
@@ -275,6 +310,7 @@ class WorkloadProber:
             failure = await check.run(1 if is_new or checks.health is Health.FAILING else _ATTEMPTS)
         finally:
             del self._running[check]
+            self._charge(group, max(0, check.attempts - 1) * self._share())
         if not failure or (check.is_conclusive and not is_new):
             target.checks = checks
             if failure or checks.health is not None:

@@ -5,19 +5,19 @@ when these have the most to do. So a Service is written only if its calls have m
 a large mesh only if that lasts (`LastingFaults`).
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from msgspec import DecodeError, convert, json
 from msgspec.structs import replace
 
-from peerd.limits import FAULT_REWRITES, STATUS_NAMES, hit
+from peerd.limits import FAULT_REWRITES, STATUS_NAMES
 from peerd.model.federation import FederatedName
 from peerd.model.kube.meta import ObjectKey, StatusCondition
-from peerd.model.retry import TokenBucket
 from peerd.model.routing import LOSSY, ClusterRoute, Effect, Reason, Route, effect_of
 from peerd.model.service_details import ServiceDetails
 from peerd.model.troubles import Loss
+from peerd.model.work_budget import Work, WorkBudget
 from peerd.publish.conditions import PROBLEM, Condition
 from peerd.publish.service_conditions import (
     BACKEND_CUT_OFF,
@@ -31,7 +31,7 @@ from peerd.publish.service_conditions import (
 )
 
 LASTING_SECONDS = 120.0
-"""In a large mesh, a Service shows a fault, or its end, once its routes have not changed for this long."""
+"""In a large mesh, a Service shows a fault, or its end, once its routes and links are steady so long."""
 LONGEST_SECONDS = 600.0
 """It shows a peer that keeps flapping after this time."""
 
@@ -87,14 +87,17 @@ class LastingFaults:
     It compares with what the API server has, so a replica that starts during a fault waits too.
     """
 
-    def __init__(self, now: float) -> None:
+    def __init__(self, budget: WorkBudget) -> None:
         self._held: dict[ObjectKey, _HeldStatus] = {}
         self._changed_at: dict[ObjectKey, float] = {}
         self._released: set[ObjectKey] = set()
-        self._rate = TokenBucket(FAULT_REWRITES.value, FAULT_REWRITES.value, now)
+        self._budget, self._rewrites = budget, Work(FAULT_REWRITES)
 
     def __contains__(self, service: ObjectKey) -> bool:
         return service in self._held
+
+    def __iter__(self) -> Iterator[ObjectKey]:
+        return iter(self._held)
 
     def note_change(self, service: ObjectKey, now: float) -> None:
         """Record that the routes of a Service have changed, even if its status would not show that."""
@@ -129,13 +132,8 @@ class LastingFaults:
             if now - self._changed_at.get(service, held.since) >= LASTING_SECONDS
             or now - held.since >= LONGEST_SECONDS
         )
-        released = []
-        for service in sorted(due, key=lambda service: self._held[service].has_path):
-            if self._rate.wait(now):
-                hit(FAULT_REWRITES)
-                break
-            self._rate.take(now)
-            released.append(service)
+        released = sorted(due, key=lambda service: self._held[service].has_path)
+        del released[self._budget.take(self._rewrites, len(released), now) :]
         self._released.update(released)
         return released
 

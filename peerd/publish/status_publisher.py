@@ -25,8 +25,8 @@ from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
 from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
-from peerd.model.retry import TokenBucket
 from peerd.model.troubles import Loss
+from peerd.model.work_budget import Work, WorkBudget
 from peerd.publish import gateway_conditions as gateways
 from peerd.publish.call_watch import CallWatch
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
@@ -47,8 +47,6 @@ PEERD_CONDITIONS = frozenset(
 )
 """Condition types that only peerd writes. After a restart, they show which statuses peerd wrote."""
 
-# If many Services change together, their statuses wait this long. Moving their calls needs the CPU first.
-_FAILOVER_SECONDS = 5.0
 # The status of a Gateway is more than a report: istiod, peers and a new peerd act on it.
 _OF_GATEWAY, _REPORT = Turn(topics=()), Turn(Urgency.REPORT, topics=())
 
@@ -58,6 +56,7 @@ class StatusPublisher:
 
     Args:
         clock: its wall-clock time only dates the troubles of calls.
+        budget: paces the statuses of Services.
         peer: returns the connection behind an istio-remote Gateway; None if peerd does not dial it.
         path: returns the state of the path to the endpoints behind an istio-remote Gateway.
         gateway: returns the state of a Gateway that peerd runs.
@@ -69,6 +68,7 @@ class StatusPublisher:
         writer: Writer,
         *,
         clock: Clock,
+        budget: WorkBudget,
         settings: Settings,
         peer: Callable[[ObjectKey], PeerFacts | None],
         path: Callable[[ObjectKey], PathFacts],
@@ -93,13 +93,13 @@ class StatusPublisher:
         # The published state.
         self._started: float | None = None
         self._changed: dict[tuple[str, ObjectKey], None] = {}
-        self._outdated: Turns[ObjectKey] = Turns()  # Services whose status waits for `_rewrites`
-        self._rewrites = TokenBucket(STATUS_REWRITES.value, STATUS_REWRITES.value, clock.monotonic())
-        self._resume_at: float | None = None  # set while more are outdated than one flush takes
+        self._outdated: Turns[ObjectKey] = Turns()  # Services whose status waits for the budget
+        self._budget, self._rewrites = budget, Work(STATUS_REWRITES)
         self._first = FirstStatuses()
-        self._faults = LastingFaults(clock.monotonic())
+        self._faults = LastingFaults(budget)
         self._published: set[Ref] = set()
         self._links = SteadyLinks(peer)
+        self._paths: dict[ObjectKey, gateways.Path] = {}
 
     # -- what is known -----------------------------------------------------------------------------------
 
@@ -122,6 +122,7 @@ class StatusPublisher:
             self._faults.forget(key)
         if kind == "Gateway":
             self._links.forget(key)
+            self._paths.pop(key, None)
         if ref in self._published:
             self._published.discard(ref)
             self._writer.observe(ref, None)
@@ -267,16 +268,10 @@ class StatusPublisher:
         return value.key in self._faults
 
     def _take_outdated(self, now: float) -> None:
-        if self._resume_at is None and len(self._outdated) > STATUS_REWRITES.value:
-            hit(STATUS_REWRITES)
-            self._resume_at = now + _FAILOVER_SECONDS
-        while self._outdated and now >= (self._resume_at or now) and not self._rewrites.wait(now):
-            self._rewrites.take(now)
+        for _ in range(self._budget.take(self._rewrites, len(self._outdated), now)):
             key = self._outdated.advance()
             self._outdated.remove(key)
             self._mark("Service", key)
-        if not self._outdated:
-            self._resume_at = None
 
     def _status(self, value: KubeObject, now: float) -> dict[str, Any] | None:
         if isinstance(value, Gateway):
@@ -311,10 +306,13 @@ class StatusPublisher:
         )
 
     def _remote_status(self, gateway: Gateway, now: float) -> dict[str, Any]:
-        key, peer = gateway.key, self._peer(gateway.key)
+        key, peer, path = gateway.key, self._peer(gateway.key), self._path(gateway.key)
+        if self._paths.get(key) is not path.path:
+            self._paths[key] = path.path
+            self._note_flap(str(key), now)
         diagnostics = tuple(self._diagnostics.get(f"Gateway/{key}", {}).values())
         conditions = gateways.remote_conditions(
-            gateway, peer, self._path(key), diagnostics, peering=self._settings.peering
+            gateway, peer, path, diagnostics, peering=self._settings.peering
         )
         steady = (self._links.shown(gateway, condition, now) for condition in conditions)
         present = [condition for condition in steady if condition is not None]
@@ -322,6 +320,13 @@ class StatusPublisher:
         # gateway addresses that the status already records, because other replicas still need them.
         record = recorded_entrances(gateway) if peer is None else peer.record
         return gateways.remote_status(gateway, present, with_istiod=self._with_istiod, record=record)
+
+    def _note_flap(self, link: str, now: float) -> None:
+        """Let no fault count as lasting while its link keeps changing, even if that moves no call."""
+        for service in self._faults:
+            names = (self._names.shown[key] for key in self._service_names.get(str(service), ()))
+            if any(to.peer == link for name in names for to in name.unusual):
+                self._faults.note_change(service, now)
 
     def _mark(self, kind: str, key: ObjectKey) -> None:
         self._changed[kind, key] = None

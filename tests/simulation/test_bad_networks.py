@@ -8,7 +8,9 @@ import pytest
 from peerd.app.dead_connections import DeadConnections
 from peerd.app.federation import Federation
 from peerd.derive.routing.decision import Routing
-from peerd.probes import held_connections, loss
+from peerd.mirror.stored_renewals import StoredRenewals
+from peerd.probes import loss
+from peerd.probes.gateway_checks import GatewayChecks
 from tests.simulation import seeds
 from tests.simulation.addon import events, rest
 from tests.simulation.addon.checks import LONG_EXPIRY
@@ -44,6 +46,7 @@ FAULTS = {
     "35 %": ("packet loss", partial(lose, 0.35)),
     "half": ("packet loss", partial(lose, "half")),
     "2 %": ("little loss", events.little_loss),
+    "slow": ("slow gateways", events.slow_gateways),
     "silence": ("dead gateway", fall_silent),
     "firewall": ("forgetful firewall", events.forgetful_firewall),
     "replica": ("unready gateway replica", events.unready_gateway_replica),
@@ -92,9 +95,8 @@ def test_the_guarantees_hold_while_replicas_are_replaced(fault, restarts, guaran
     assert result.history.checks[guarantee]
 
 
-async def _miss_one_answer(_connection):
-    await asyncio.sleep(10 if 25 < asyncio.get_running_loop().time() < 30 else 0)
-    return ""
+def _takes_delay_for_death(_checks):
+    return 25 < asyncio.get_running_loop().time() < 35
 
 
 @pytest.mark.parametrize(
@@ -106,8 +108,9 @@ async def _miss_one_answer(_connection):
         ((loss, "CLEAN_SECONDS", 150.0), "half", LOSSY_PATHS, "has no calls"),
         ((DeadConnections, "note_silence", lambda *_: None), "firewall", DEAD_CONNECTIONS, ""),
         ((DeadConnections, "note_silence", lambda *_: None), "silence", DEAD_CONNECTIONS, ""),
-        ((Federation, "renew_connections", lambda *_: None), "replica", DEAD_CONNECTIONS, ""),
-        ((held_connections, "_ping", _miss_one_answer), "2 %", REST, "for 0 causes"),
+        ((Federation, "renew_connections", lambda *_, **__: 0), "replica", DEAD_CONNECTIONS, ""),
+        ((GatewayChecks, "is_cut", property(_takes_delay_for_death)), "slow", REST, "for 0 causes"),
+        ((StoredRenewals, "annotations", lambda *_: {}), "firewall", REST, "2 times for 1 causes"),
     ],
 )
 def test_a_broken_peerd_is_noticed(broken, fault, guarantee, text, monkeypatch):

@@ -120,7 +120,7 @@ class GlobalServices:
             pairing=self.pairs.as_caller,
             routed=self.routed,
         )
-        self.foreign_accounts = accepted.accounts
+        self.accepted, self.foreign_accounts = accepted, accepted.accounts
         self._named = NamedImports(given.settings, scoped.table)
         narrow = engine.filter("imports with narrow names", (accepted.table,), has_narrow_names)
         narrowed = NarrowImports(engine, imports=self._named.among(engine, narrow), scoped=scoped.table)

@@ -79,7 +79,7 @@ class HopReplicas:
     def _usable_replicas(self, ctx: Context, _key: str, hops: tuple[_Hop, ...]) -> _Hop:
         """Return the replicas that get calls: the healthy ones, or else the recovering ones."""
         healths = [(to, self._own.health(ctx, to.gateway)) for hop in hops for to in hop]
-        best = min([Health.RECOVERING, *(health for _, health in healths)])
+        best = min([Health.FLAPPING, *(health for _, health in healths)])
         return tuple(to for to, health in healths if health is best)
 
     def _fault(self, ctx: Context, hop: _Hop) -> str:

@@ -21,6 +21,7 @@ class LinkHealth(Record, frozen=True):
     answers: bool = False  # something at this peer has answered, so our probes are not blocked everywhere
     services: Mapping[str, Health] = {}  # those that are not good
     was_silent: bool = False  # the link's status says that no workload behind the gateway answers
+    may_follow: bool = False  # as in `Probed`
 
 
 def link_health(gateway: Gateway, probed: Probed | None) -> LinkHealth:
@@ -40,6 +41,7 @@ def link_health(gateway: Gateway, probed: Probed | None) -> LinkHealth:
         answers=answers or any(each is not None and each <= Health.LOSSY for each in results),
         services=probed.services,
         was_silent=reason == WORKLOADS_UNREACHABLE,
+        may_follow=probed.may_follow,
     )
 
 

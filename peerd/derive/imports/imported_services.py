@@ -17,8 +17,10 @@ from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.foreign_accounts import ForeignAccounts
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
+from peerd.derive.imports.waiting_health import ImportKey, WaitingHealth
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.incremental.steps import Stepwise
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.alias_templates import TemplateValues, accept_aliases
 from peerd.derive.names.clusterset import TEMPLATE
@@ -164,6 +166,14 @@ class Source(Record, frozen=True):
     network: str  # as the peer itself names it
     bridges: bool = False  # whether our callers can use the peer's bridges
     service_health: Mapping[str, Health] = {}  # of the services that are not good
+    may_follow: bool = False  # as in `Probed`
+
+    def origin_of(self, service: str) -> Origin:
+        """Return the origin of the import of *service*, which is `<namespace>/<name>`."""
+        health = self.service_health.get(service)
+        if health is None:
+            return self.origin
+        return shared(msgspec.structs.replace(self.origin, service_health=health))
 
 
 class Imports:
@@ -200,10 +210,20 @@ class Imports:
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
         # With mirrors, a service learns the health of all its peers in one step, so its calls move only once.
         name = "sources as imports see them"
+        self.waiting = waiting = WaitingHealth(self._lacks_health, self._derive_again)
         self._sources: Collection[str, Source] = (
-            Stepwise(engine, name, sources, _only_probes_differ, itemgetter(1))
+            Stepwise(engine, name, sources, _only_probes_differ, itemgetter(1), due=waiting.due)
             if given.settings.mode.has_mirrors
-            else engine.gradual(name, sources, _same_permissions, self._cost)
+            else engine.gradual(name, sources, _same_permissions, self._cost, waiting.due)
+        )
+        unrefuted = engine.distinct(
+            "links that may work", (sources,), lambda to: [ONLY] * _may_work(to.origin)
+        )
+        # It has a record if no peer answers, and some have not been probed yet.
+        self.blind: Collection[str, bool] = engine.derive(
+            "whether probes may be blocked",
+            unrefuted,
+            lambda ctx, _key, _only: ctx.get(gateways.answering, ONLY) is None or None,
         )
         self._pairings = engine.derive(
             "pairings of waypoints", self._received, lambda ctx, key, to: shared(pairing(ctx, key[0], to))
@@ -238,8 +258,36 @@ class Imports:
             origin.trust_domain == self._mesh.of(ctx).identity_domain and not origin.admission.envoy_to_pod
         )
         return msgspec.structs.replace(
-            source, origin=origin, bridges=is_admitted, service_health=link.services
+            source,
+            origin=origin,
+            bridges=is_admitted,
+            service_health=link.services,
+            may_follow=link.may_follow,
         )
+
+    def newest(self, imported: Import) -> tuple[Import, bool]:
+        """Return an import with the newest health of its link, and `may_follow` of that link."""
+        source = self._sources.values.get(imported.origin.peer)
+        if source is None or imported.service.protection.only_by_grant:
+            return imported, False
+        origin = source.origin_of(imported.service.resource_name)
+        if origin != imported.origin:
+            imported = msgspec.structs.replace(imported, origin=_as_healthy_as(origin, imported.origin))
+        return imported, source.may_follow
+
+    def _lacks_health(self, key: ImportKey) -> bool | None:
+        """Return whether an import has an older health than its link; None if more may differ."""
+        imported, source = self.table.values.get(key), self._sources.values.get(key[0])
+        if imported is None or source is None or imported.service.protection.only_by_grant:
+            return None
+        old, new = imported.origin, source.origin_of(key[1])
+        if any(place.network != source.network for place in imported.service.capacity):
+            return None
+        is_only_health = Health.NO_ADDRESS not in {old.gateway_health, new.gateway_health}
+        return old != new if old == new or (is_only_health and _as_healthy_as(new, old) == new) else None
+
+    def _derive_again(self, keys: Iterable[ImportKey]) -> None:
+        self.table.dirty.update(dict.fromkeys(keys))
 
     def _of_present_host(
         self, ctx: Context, named: tuple[str, str], total: Total
@@ -265,9 +313,8 @@ class Imports:
             other = ctx.get(self._received, (gateway, key[1]))
             if other is not None and self._accept(ctx, ctx.get(self._sources, gateway), other) is not None:
                 return None
-        if (health := source.service_health.get(key[1])) is not None:
-            origin = shared(msgspec.structs.replace(source.origin, service_health=health))
-            imported = msgspec.structs.replace(imported, origin=origin)
+        if key[1] in source.service_health:
+            imported = msgspec.structs.replace(imported, origin=source.origin_of(key[1]))
         if service.capacity and all(place.network != source.network for place in service.capacity):
             imported = self._in_other_networks(ctx, imported)
         if (pairing := ctx.same(self._pairings)) is not None:
@@ -434,16 +481,23 @@ def _with_bridge(imported: Import, *, has_direct_pods: bool) -> Import:
 
 def _same_permissions(old: Source, new: Source) -> bool:
     """If nothing changes except weight or locality, the imports may be updated over several batches."""
-    origin = _weighed_like(new.origin, old.origin)
-    return new == msgspec.structs.replace(old, origin=origin, service_health=new.service_health)
+    return new == _probed_like(new, old, _weighed_like(new.origin, old.origin))
 
 
 def _only_probes_differ(old: Source, new: Source) -> bool:
     """Return whether a peer has only another health. If its gateway comes or goes, no import can wait."""
     has_address = {each.origin.gateway_health is not Health.NO_ADDRESS for each in (old, new)}
-    origin = _as_healthy_as(new.origin, old.origin)
-    unchanged = msgspec.structs.replace(old, origin=origin, service_health=new.service_health)
-    return len(has_address) == 1 and new == unchanged
+    return len(has_address) == 1 and new == _probed_like(new, old, _as_healthy_as(new.origin, old.origin))
+
+
+def _probed_like(model: Source, source: Source, origin: Origin) -> Source:
+    return msgspec.structs.replace(
+        source, origin=origin, service_health=model.service_health, may_follow=model.may_follow
+    )
+
+
+def _may_work(origin: Origin) -> bool:
+    return origin.gateway_health < Health.FAILING or (origin.flat and origin.pod_health < Health.FAILING)
 
 
 def only_health_differs(old: Import, new: Import) -> bool:

@@ -186,9 +186,10 @@ class Engine:
         source: Collection[K, V],
         can_wait: Callable[[V, V], bool],
         cost: Callable[[V, Any], int] = lambda _record, _reader: 1,
+        due: Callable[[Any], Iterable[Any]] = lambda reader: (reader,),
     ) -> Gradual[K, V]:
         """Make a view of *source* whose readers may run in later batches if *can_wait*(old, new) is true."""
-        return Gradual(self, name, source, can_wait, cost)
+        return Gradual(self, name, source, can_wait, cost, due=due)
 
     def memo(self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:
         """Make a cache of *function*: `context.ask(memo, argument)` returns `function(context, argument)`."""

@@ -328,6 +328,7 @@ class Gradual(View[K, V]):
 
     A reader that causes much work counts as several: `cost(record, reader's key)` says how many. A memo's
     result also counts once for each record that shares it.
+    `due(reader's key)` returns the readers that run in its place, so it can put that reader off.
     """
 
     def __init__(
@@ -337,9 +338,11 @@ class Gradual(View[K, V]):
         source: Collection[K, V],
         same_part: Callable[[V, V], bool],
         cost: Callable[[V, Any], int],
+        *,
+        due: Callable[[Any], Iterable[Any]],
     ) -> None:
         super().__init__(engine, name, source, same_part)
-        self._cost = cost
+        self._cost, self._due = cost, due
         self._readers: dict[K, list[tuple[Collection[Any, Any], Any]] | None] = {}  # None: all must run
         self._old: dict[K, tuple[V, ...]] = {}
         self.replaced: Collection[K, tuple[V, ...]] = Collection(engine, f"replaced {name}")
@@ -371,7 +374,7 @@ class Gradual(View[K, V]):
             ]
             while room > 0 and readers:
                 dependent, reader = readers.pop()
-                dependent.dirty[reader] = None
+                dependent.dirty.update(dict.fromkeys(self._due(reader)))
                 shared_by = dependent.count_readers(reader) if isinstance(dependent, Memo) else 0
                 room -= self._cost(self.values[key], reader) + shared_by
             if readers:
@@ -422,7 +425,7 @@ class Memo(Tracked[K, V]):
 
     def __init__(self, engine: Engine, name: str, function: Callable[[Context, K], V]) -> None:
         super().__init__(engine, name)
-        self._function = function
+        self.function = function
         self._unwatched: dict[K, None] = {}
 
     def compute(self, argument: K) -> V:
@@ -433,7 +436,7 @@ class Memo(Tracked[K, V]):
     def _evaluate(self, argument: K) -> V:
         # A memo may ask only memos made before it, so no other call is using this memo's context now.
         try:
-            return self._function(self._begin(argument), argument)
+            return self.function(self._begin(argument), argument)
         finally:
             self._remember(argument)
 

@@ -4,8 +4,7 @@ Each step is a batch. Unlike with a gradual view, readers that belong together s
 not see half of the change can wait for the last one.
 """
 
-from collections.abc import Callable, Hashable
-from itertools import islice
+from collections.abc import Callable, Hashable, Iterable
 from math import ceil
 from typing import Any
 
@@ -20,6 +19,7 @@ class Stepwise(View[K, V]):
     """A view whose readers run in steps if `can_wait(old, new)` is true, and otherwise all at once.
 
     Readers with the same `group(reader's key)` run in the same step, even if they read different records.
+    `due(reader's key)` returns the readers that run in its place, so it can put that reader off.
     """
 
     def __init__(
@@ -29,9 +29,11 @@ class Stepwise(View[K, V]):
         source: Collection[K, V],
         can_wait: Callable[[V, V], bool],
         group: Callable[[Any], Hashable],
+        *,
+        due: Callable[[Any], Iterable[Any]],
     ) -> None:
         super().__init__(engine, name, source, can_wait)
-        self._group = group
+        self._group, self._due = group, due
         self._waiting: dict[Hashable, list[tuple[Collection[Any, Any], Any]]] = {}
 
     def _changed(self, key: K, old: V | None, new: V | None) -> None:
@@ -45,9 +47,13 @@ class Stepwise(View[K, V]):
 
     def run(self, _key: Any) -> None:
         """Mark the readers of the next step dirty. The view stays dirty while more of them wait."""
-        for group in list(islice(self._waiting, ceil(GROUPS_IN_STEP * self.engine.step_size))):
-            for dependent, reader in self._waiting.pop(group):
-                dependent.dirty[reader] = None
+        room = ceil(GROUPS_IN_STEP * self.engine.step_size)
+        while room and self._waiting:
+            readers = self._waiting.pop(next(iter(self._waiting)))
+            due = [(dependent, key) for dependent, reader in readers for key in self._due(reader)]
+            for dependent, key in due:
+                dependent.dirty[key] = None
+            room -= bool(due)
         if self._waiting:
             self.dirty[None] = None
             self.engine.has_more_steps = True

@@ -198,6 +198,18 @@ class Context:
         return table.values.get(self._key)
 
 
+class Glance(Context):
+    """Reads like a transformation, but stores no dependency. In a batch, some tables may be out of date."""
+
+    __slots__ = ()
+
+    def get(self, table: Collection[K, V], key: K) -> V | None:
+        return table.values.get(key)
+
+    def ask(self, memo: Memo[K, V], argument: K) -> V:
+        return memo.values[argument] if argument in memo.values else memo.function(self, argument)
+
+
 class Tracked(Collection[K, V]):
     """A collection whose records are computed by a function that reads other collections."""
 

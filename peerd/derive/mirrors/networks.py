@@ -38,7 +38,7 @@ from peerd.model.problems.hop import HopProblem
 from peerd.model.record import Record
 from peerd.model.routing import Health
 
-_MAY_BE_NEEDED = Health.RECOVERING, Health.LOSSY
+_MAY_BE_NEEDED = Health.RECOVERING, Health.FLAPPING, Health.LOSSY
 
 
 def private_network(cluster: str) -> str:

@@ -134,7 +134,7 @@ def _pod_counts(peer: PeerAssignment, needs: _Needs) -> tuple[int, int, int, int
     """
     for_sidecars = 1 + len(peer.envoy.sidecar_pods) if peer.envoy.sidecar_pods and not peer.is_direct else 0
     service, for_envoys = peer.facts.imported.service, int(peer.envoy.may_pass_peer_routes)
-    for_spreading = 2 if service.renewed_parts else 1
+    for_spreading = 2 if service.is_renewing else 1
     if needs.spreading and peer.envoy.is_eligible and not peer.is_direct:
         for_envoys += for_spreading
     if peer.is_direct:

@@ -26,9 +26,9 @@ from peerd.derive.routing.ranks import (
     BLOCKED,
     DRAINED,
     FAILING,
-    LOSSY,
-    RECOVERING,
+    PODS_TO_REPLACE,
     Ranks,
+    is_needed,
     rank_of,
     stand_in_key,
     without_stand_in,
@@ -49,12 +49,9 @@ With this factor, even a quarter of one endpoint's weight is a whole number. It 
 local endpoints, because these always have the weight 1.
 """
 
-# A peer of these ranks loses its calls only if the healthier clusters have so many Pods for each of its own.
-# So a recovering peer adds at most half to their load, and a lossy one at most triples it.
-_PODS_TO_REPLACE = {RECOVERING: 2.0, LOSSY: 0.5}
-
 _REASON_OF_HEALTH = {
     Health.RECOVERING: Reason.RECOVERING,
+    Health.FLAPPING: Reason.RECOVERING,
     Health.LOSSY: Reason.LOSSY,
     Health.STALE: Reason.STALE,
     Health.PAST_WAYPOINT: Reason.PAST_WAYPOINT,
@@ -91,7 +88,6 @@ class Routing:
         self._steering = steering
         self._mixed = mixed
         self._hostnames = given.hostnames
-        self._answering = given.gateways.answering
         self._is_usable = None if given.settings.mode.serves_ztunnels else istiod_has_ours
         self.ranks = Ranks(engine, given.global_services, blocked if self._is_addon else None)
         self._need_callers = engine.aggregate(
@@ -201,12 +197,12 @@ class Routing:
             refusal = Reason.OTHER_POLICIES
         if refusal:
             return Route(refusal, 0, last=not self._serves_locally(ctx, imported, key))
-        is_needed = rank in _PODS_TO_REPLACE and self._is_needed(ctx, imported, key, rank, ranks)
-        rank = BEST if is_needed else rank
+        stays = rank in PODS_TO_REPLACE and self._is_needed(ctx, imported, key, rank, ranks)
+        rank = BEST if stays else rank
         if self._is_addon and rank == BEST and self._must_stand_by(ctx, imported, key):
             return Route(Reason.STANDBY, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
-        if rank != DRAINED and not (is_needed and imported.health is Health.RECOVERING):
+        if rank != DRAINED and not (stays and imported.health.is_returning):
             reason = Reason.NETWORK_POLICY if rank == BLOCKED else _fault_of(imported) or reason
         if rank != BEST and self._has_better(ctx, imported, key, rank, ranks):
             return Route(reason, 0)
@@ -222,13 +218,24 @@ class Routing:
         if not self._has_better(ctx, imported, key, rank, ranks):
             return False
         healthy = sum(ranks.count(ctx, key, better) for better in range(rank))
-        info = self._local_service(ctx, imported.service.resource_name, key)
-        if info is not None and self._serves_locally(ctx, imported, key):
-            healthy += self._exports.count_endpoints(ctx, info.key)
+        healthy += self.local_pods(ctx, imported.service.resource_name, key)
+        return is_needed(rank, ranks.count(ctx, key, rank), healthy, self.min_ready(ctx, key))
+
+    def local_pods(self, ctx: Context, service: str, key: str) -> int:
+        """Return how many ready Pods of this cluster can take the calls of a hostname."""
+        info = self._local_service(ctx, service, key)
+        if info is None or self.local_state(ctx, service, key) is not Reason.SERVING:
+            return 0
+        return self._exports.count_endpoints(ctx, info.key)
+
+    def follow_local_pods(self, changed: Callable[[str], None]) -> None:
+        """Call *changed* with a Service's `<namespace>/<name>` whenever `local_pods` may differ for it."""
+        self._own.listen(lambda place, _old, _new: changed(place[0]))
+        self._exports.table.listen(lambda service, _old, _new: changed(service))
+
+    def min_ready(self, ctx: Context, key: str) -> int:
         policy = ctx.get(self._steering, without_stand_in(key))
-        return healthy < max(
-            _PODS_TO_REPLACE[rank] * ranks.count(ctx, key, rank), policy.steering.min_ready if policy else 0
-        )
+        return policy.steering.min_ready if policy else 0
 
     def _must_stand_by(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether a peer must get no calls by an ordinary or mixed name while local Pods serve it.
@@ -266,7 +273,7 @@ class Routing:
         if self._serves_locally(ctx, imported, key):
             return True
         # If no peer answers, our probes may be blocked. Do not move calls to peers that are not probed yet.
-        if rank == FAILING and ctx.get(self._answering, ONLY) is None:
+        if rank == FAILING and ctx.get(self._global_services.accepted.blind, ONLY):
             return False
         return ranks.has(ctx, key, range(rank))
 

@@ -38,7 +38,7 @@ class ProbeTargets:
         )
         self.services = engine.derive(
             "probed services",
-            given.global_services.imports,
+            given.global_services.offers,
             self._service,
             joined=(given.global_services.taken_over,),
         )
@@ -82,7 +82,6 @@ class ProbeTargets:
             or not hosts
             or service.protection.only_by_grant  # probes have no grant
             or not count_healthy(service.capacity)
-            or imported.origin.gateway_health >= Health.FAILING
         ):
             return None
         # The peer's proxies may lack a global name: it may be switched off there, or not written yet.

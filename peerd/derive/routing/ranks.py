@@ -15,15 +15,21 @@ from peerd.model.federation import count_healthy
 from peerd.model.routing import WHOLE, Health, Reason
 
 # The ranks, from best to worst. A blocked peer comes before a dead one: the cluster may enforce no policy.
-BEST, RECOVERING, LOSSY, DRAINED, _DOUBTFUL, BLOCKED, FAILING, _DRAINED_AND_FAILING = _RANKS = range(8)
+_RANKS = range(9)
+BEST, RECOVERING, FLAPPING, LOSSY, DRAINED, _DOUBTFUL, BLOCKED, FAILING, _DRAINED_AND_FAILING = _RANKS
 _RANK_OF_HEALTH = {
     Health.GOOD: BEST,
     Health.RECOVERING: RECOVERING,
+    Health.FLAPPING: FLAPPING,
     Health.LOSSY: LOSSY,
     Health.STALE: _DOUBTFUL,
     Health.PAST_WAYPOINT: _DOUBTFUL,
     Health.FAILING: FAILING,
 }
+
+# A peer of these ranks loses its calls only if the healthier clusters have so many Pods for each of its own.
+# So a recovering peer adds at most half to their load, and a flapping or lossy one at most triples it.
+PODS_TO_REPLACE = {RECOVERING: 2.0, FLAPPING: 0.5, LOSSY: 0.5}
 
 _Sums = Iterable[tuple[tuple[str, int], int]]
 
@@ -37,6 +43,11 @@ def rank_of(imported: Import) -> int | None:
     if rank is None or imported.origin.share:
         return rank
     return DRAINED if rank < DRAINED else _DRAINED_AND_FAILING
+
+
+def is_needed(rank: int, pods: int, healthier: int, min_ready: int) -> bool:
+    """Return whether the *pods* of a *rank* get calls, because the *healthier* Pods could fail under them."""
+    return rank in PODS_TO_REPLACE and healthier < max(PODS_TO_REPLACE[rank] * pods, min_ready)
 
 
 def _undrained_rank(imported: Import) -> int | None:

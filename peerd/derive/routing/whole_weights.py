@@ -88,7 +88,7 @@ def _minimum_weights(
             if has_sidecars
             or name.has_named_subsets
             or splitting_rule(name, peer)
-            or (name.is_ordinary and peer.facts.imported.service.renewed_parts)
+            or (name.is_ordinary and peer.facts.imported.service.is_renewing)
             else 0
         )
 

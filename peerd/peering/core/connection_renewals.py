@@ -1,96 +1,140 @@
 """Makes Envoys renew their connections to a service, a quarter at a time (decision D105).
 
-An export's `renewed_parts` is usually 0. An importer gives that many quarters of its endpoints another
-subzone, for which Envoys open new connections. So counting from 0 to 4 renews all, and so does counting back.
-The number returns to 0 after a minute, so that all replicas of peerd agree on it without storing it.
-The importer adds a count of its own for dead connections (peerd/app/dead_connections.py).
+An importer gives `renewed_parts` quarters of an export's endpoints another subzone, for which Envoys open new
+connections. So counting from 0 to 4 renews all, and so does counting back. The importer adds a count of its
+own for dead connections (peerd/app/dead_connections.py).
+
+All replicas of peerd must show the same counts, or a change of the replica would renew connections too. So
+the one with the Lease stores which counts stand at 4. A count that differs from the stored one goes there
+after a minute. That repeats a renewal only if it could not be stored, or if that replica saw no cause for it.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from math import inf
 from typing import Generic, TypeVar
 
 from msgspec.structs import replace
 
+from peerd.limits import RENEWED_NAMES
 from peerd.model.federation import RENEWAL_PARTS, FederatedService
+from peerd.model.work_budget import Work, WorkBudget
 from peerd.peering.core.steady import ExportChange
 
 _STEP_SECONDS = 2.0
 _TURN_SECONDS = 5.0  # at 0 or 4, so that istiod has sent the last step before it is undone
 _RETURN_SECONDS = 60.0
 _STAGGER_SECONDS = 12  # with the steps, this fits into the time for which a gateway drains
+_ASK_AGAIN_SECONDS = 0.5
 
 _Key = TypeVar("_Key", str, tuple[str, str])
 
 
-@dataclass
+@dataclass(slots=True)
 class _Renewal:
     """The count of one service. It never turns between 0 and 4, because a part would be left out."""
 
     parts: int = 0
-    direction: int = -1
-    stepped: float = float("-inf")
+    end: int = 0  # of the running or the last count
+    stepped: float = -inf
+    waits_since: float = -inf  # for a reason to differ from the stored count
     wanted: float | None = None  # the start of the next whole count
+    is_urgent: bool = False  # that count does not wait for the budget
 
     @property
-    def due(self) -> float:
-        """When to take the next step, or at 0 to forget the service."""
-        if 0 < self.parts < RENEWAL_PARTS:
+    def goal(self) -> int:
+        """The end of the last count that is running or wanted."""
+        return self.end if self.wanted is None else RENEWAL_PARTS - self.end
+
+    def due(self, stored: int) -> float:
+        """Return when to take the next step."""
+        if self.parts != self.end:
             return self.stepped + _STEP_SECONDS
-        if self.wanted is None:
-            return self.stepped + (_RETURN_SECONDS if self.parts else _TURN_SECONDS)
-        return max(self.wanted, self.stepped + _TURN_SECONDS)
+        if self.wanted is not None:
+            return max(self.wanted, self.stepped + _TURN_SECONDS)
+        return inf if self.parts == stored else max(self.stepped, self.waits_since) + _RETURN_SECONDS
 
     def step(self, now: float) -> None:
-        if self.parts in {0, RENEWAL_PARTS}:
-            self.direction, self.wanted = -self.direction, None
-        self.parts += self.direction
+        if self.parts == self.end:
+            self.end, self.wanted, self.is_urgent = RENEWAL_PARTS - self.end, None, False
+        self.parts += 1 if self.end else -1
         self.stepped = now
 
 
 class RenewalCounts(Generic[_Key]):
-    """Times the steps of all running renewals. Times are monotonic seconds."""
+    """Times the steps of all renewals. Times are monotonic seconds."""
 
-    def __init__(self) -> None:
-        self._running: dict[_Key, _Renewal] = {}
+    def __init__(self, budget: WorkBudget) -> None:
+        self._budget, self._work = budget, Work(RENEWED_NAMES)
+        self._counts: dict[_Key, _Renewal] = {}
+        self._stored: frozenset[_Key] = frozenset()
+        self._asked_at = -inf  # when the budget last left some renewals waiting
 
     def parts(self, key: _Key) -> int:
-        return self._running[key].parts if key in self._running else 0
+        return self._counts[key].parts if key in self._counts else 0
+
+    def to_store(self) -> list[_Key]:
+        """Return the keys whose counts stand at 4, or will."""
+        return sorted(key for key, renewal in self._counts.items() if renewal.goal)
+
+    def follow_store(self, keys: Collection[_Key], now: float, *, at_once: bool) -> None:
+        """Receive the stored *keys*. A replica that has served nobody yet takes them over *at_once*."""
+        changed, self._stored = self._stored.symmetric_difference(keys), frozenset(keys)
+        parts = RENEWAL_PARTS if at_once else 0
+        self._counts |= {
+            key: _Renewal(parts, parts, waits_since=now) for key in keys if key not in self._counts
+        }
+        for key in changed:  # our own evidence may come in a moment, and must not undo this
+            if (renewal := self._counts.get(key)) and renewal.parts == renewal.goal != self._stored_parts(
+                key
+            ):
+                renewal.waits_since = now
 
     def forget(self, key: _Key) -> None:
-        self._running.pop(key, None)
+        self._counts.pop(key, None)
 
-    def begin(self, delays: Iterable[tuple[_Key, float]], now: float) -> None:
-        """Renew each key after its delay. They start in turn, because handshakes cost CPU time."""
-        wanted = sorted(delays)
-        for position, (key, delay) in enumerate(wanted):
-            start = now + delay + min(position, position * _STAGGER_SECONDS // len(wanted))
-            renewal = self._running.setdefault(key, _Renewal())
-            renewal.wanted = max(start, renewal.wanted or start)
+    def begin(self, keys: Iterable[_Key], start: float, *, is_urgent: bool) -> None:
+        """Renew *keys* from the time *start* on. Urgent ones skip the budget, but still start in turn."""
+        wanted = sorted(keys)
+        for position, key in enumerate(wanted):
+            own = start + is_urgent * min(position, position * _STAGGER_SECONDS // len(wanted))
+            renewal = self._counts.setdefault(key, _Renewal())
+            renewal.wanted = max(own, renewal.wanted or own)
+            renewal.is_urgent |= is_urgent
 
     def due(self, now: float) -> list[_Key]:
         """Take the steps that are due, and return their keys."""
-        stepped = []
-        for key, renewal in [each for each in self._running.items() if each[1].due <= now]:
-            if renewal.parts or renewal.wanted is not None:
-                renewal.step(now)
-                stepped.append(key)
-            else:
-                del self._running[key]
+        stepped: list[_Key] = []
+        waiting: list[_Key] = []
+        for key, renewal in list(self._counts.items()):
+            if (due := renewal.due(self._stored_parts(key))) <= now:
+                (stepped if renewal.is_urgent or renewal.parts != renewal.end else waiting).append(key)
+            elif due == inf and not renewal.parts and now >= renewal.stepped + _TURN_SECONDS:
+                del self._counts[key]
+        granted = self._budget.take(self._work, len(waiting), now)
+        self._asked_at = now if granted < len(waiting) else -inf
+        stepped += waiting[:granted]
+        for key in stepped:
+            self._counts[key].step(now)
         return stepped
 
     def next_due(self) -> float | None:
         """Return when to call `due` next, or None if nothing is being renewed."""
-        return min((renewal.due for renewal in self._running.values()), default=None)
+        times = (renewal.due(self._stored_parts(key)) for key, renewal in self._counts.items())
+        first = min(times, default=inf)
+        return None if first == inf else max(first, self._asked_at + _ASK_AGAIN_SECONDS)
+
+    def _stored_parts(self, key: _Key) -> int:
+        return RENEWAL_PARTS if key in self._stored else 0
 
 
 class ConnectionRenewals:
     """Puts the counts into our exports. `put` and `due` return the changes to announce now."""
 
-    def __init__(self) -> None:
+    def __init__(self, counts: RenewalCounts[str]) -> None:
         self._services: dict[str, FederatedService] = {}
-        self._counts = RenewalCounts[str]()
-        self.next_due = self._counts.next_due
+        self._counts = counts
+        self.next_due = counts.next_due
 
     def put(self, changes: Sequence[ExportChange]) -> list[ExportChange]:
         """Return *changes*, each with its service's present `renewed_parts`."""
@@ -106,14 +150,13 @@ class ConnectionRenewals:
         """Return the names of the services to which Envoys may keep connections."""
         return [name for name, service in self._services.items() if service.may_serve_http]
 
-    def begin(self, delays: Iterable[tuple[str, float]], now: float) -> None:
-        """Renew each named service after its delay, unless it has no endpoint."""
-        self._counts.begin(
-            (each for each in delays if (to := self._services.get(each[0])) and to.capacity), now
-        )
+    def begin(self, names: Iterable[str], start: float, *, is_urgent: bool) -> None:
+        """Renew the named services from the time *start* on, except those without an endpoint."""
+        in_use = (name for name in names if (service := self._services.get(name)) and service.capacity)
+        self._counts.begin(in_use, start, is_urgent=is_urgent)
 
     def due(self, now: float) -> list[ExportChange]:
-        return [self._change(name) for name in self._counts.due(now)]
+        return [self._change(name) for name in self._counts.due(now) if name in self._services]
 
     def _change(self, name: str) -> ExportChange:
         service, parts = self._services.get(name), self._counts.parts(name)

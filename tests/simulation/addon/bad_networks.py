@@ -10,6 +10,7 @@ from tests.simulation.guarantees import DEAD_CONNECTIONS, LOSSY_PATHS, REST
 
 # All in seconds.
 _RENEWED_WITHIN = 35.0
+_REPEATED_WITHIN = 70.0
 _LEFT_WITHIN, _CLEAN_FOR, _BACK_WITHIN = 45.0, 55.0, 120.0
 _DEADLY_SILENCE = 10.0  # after a shorter one, TCP soon sends its packets again
 
@@ -29,7 +30,9 @@ class BadNetworkChecks:
     @property
     def is_settled(self):
         """Whether no connection is dead, and no renewal is under way."""
-        return self._connections.is_as_at_first and not any(self._dead_connections())
+        last = max(self._connections.opened_at.values(), default=-inf)
+        is_quiet = not self._connections.renewals or self._world.loop.time() > last + _REPEATED_WITHIN
+        return is_quiet and not any(self._dead_connections())
 
     def causes(self):
         """Count the reasons to renew connections, by peer. Heavy loss can silence pings again and again."""
@@ -69,11 +72,13 @@ class BadNetworkChecks:
         for endpoint, since in self._dead_connections():
             problem = f"Envoys still have a dead connection to {endpoint} after {now - since:.0f} s"
             self._check(DEAD_CONNECTIONS, now - since <= _RENEWED_WITHIN, problem)
-        # Each renewal is undone a minute later. After a restart, another replica may be a step behind.
+        # A renewal is undone if the replica with the Lease may have seen no cause for it. After a restart,
+        # another replica may be a step behind.
         restarts = sum(replica.disturbed_at >= self._began for replica in self._world.replicas.values())
         for endpoint, count in self._connections.renewals.items():
             causes = self.causes()[endpoint.peer]
-            most = 2 * (causes + restarts) if causes else 0
+            is_seen_by_all = not restarts and endpoint.peer not in {*self._suspected, *self._losses}
+            most = causes if is_seen_by_all or not causes else 2 * (causes + restarts)
             self._check(REST, count <= most, f"{endpoint} was renewed {count} times for {causes} causes")
 
     def _check_calls(self, now):

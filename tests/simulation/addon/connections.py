@@ -24,13 +24,9 @@ class EnvoyConnections:
 
     def __init__(self, world, istiod):
         self._world, self._istiod = world, istiod
-        self._first = self._localities = self._read()
-        self.opened_at = dict.fromkeys(self._first, float("-inf"))
+        self._localities = self._read()
+        self.opened_at = dict.fromkeys(self._localities, float("-inf"))
         self.renewals = Counter()  # by endpoint
-
-    @property
-    def is_as_at_first(self):
-        return self._localities == self._first
 
     async def follow(self):
         if self._read() == self._localities:

@@ -12,6 +12,7 @@ from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
+from peerd.model.work_budget import WorkBudget
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path, PathFacts, PeerFacts
 from peerd.publish.service_conditions import TIMED_BY_REASON
@@ -29,6 +30,7 @@ class StatusRig:
     def __init__(self, server=None, *, with_istiod=False):
         self.api = server or FakeObjects()
         self.clock = SteppedTime()
+        self.budget = WorkBudget()
         self.peers = {WEST: PeerFacts(PeerState.LIVE, synced=True, cluster="west")}
         self.path = PathFacts(Path.REACHED, "it answers")
         self.writer = Writer(
@@ -42,6 +44,7 @@ class StatusRig:
         self.statuses = StatusPublisher(
             self.writer,
             clock=self.clock,
+            budget=self.budget,
             peer=self.peers.get,
             path=lambda _key: self.path,
             settings=Settings(cluster_id="east", mode=mode, trusted_gateway_namespaces=("ns",)),

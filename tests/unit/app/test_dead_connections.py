@@ -3,12 +3,14 @@
 from collections import Counter
 
 import pytest
+from structlog.testing import capture_logs
 
 from peerd.app.dead_connections import DeadConnections
 from peerd.derive.commit import Commit
 from peerd.limits import CONNECTION_RENEWALS
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.routing import OWN_GATEWAY, ClusterRoute, Reason, Route
+from peerd.model.routing import OWN_GATEWAY, ClusterRoute, Reason, Renewed, Route
+from peerd.model.work_budget import WorkBudget
 
 WEST, NORTH = (ObjectKey("istio-system", name) for name in ("west", "north"))
 REVIEWS, CART, SUBSET = ("reviews", "west"), ("cart", "west"), ("reviews 0", "west")
@@ -20,7 +22,8 @@ class Rig:
         self.now, self.steps, self.for_peers = 0, [], []
         self.renewer = DeadConnections(
             self,
-            lambda delay: self.for_peers.append(self.now + delay),
+            WorkBudget(),
+            self,
             lambda changes: self.steps.extend((self.now, to.key, to.parts) for to in changes),
         )
         self.commit(envoy_pools=pools, gateway_replicas={"a": False, "b": False})
@@ -28,6 +31,16 @@ class Rig:
 
     def monotonic(self):
         return self.now
+
+    def renew_connections(self, delay, **_):
+        self.for_peers.append(self.now + delay)
+        return 1
+
+    def renewed_exports(self):
+        return []
+
+    def follow_renewed_exports(self, names):
+        pass
 
     def commit(self, **tables):
         self.renewer.committed(Commit(0, **{name: tuple(table.items()) for name, table in tables.items()}))
@@ -42,12 +55,37 @@ class Rig:
         return {key for _, key, parts in self.steps if parts == 4}
 
 
-def test_a_silence_renews_only_the_connections_to_that_peer_and_leaves_no_trace():
+def test_a_silence_renews_only_the_connections_to_that_peer_and_only_once():
     rig = Rig()
-    rig.renewer.note_silence(WEST, rig.now)
-    assert (rig.renewed_within(10), rig.for_peers) == ({REVIEWS, CART}, [])
-    rig.wait(100)
-    assert {key: parts for _, key, parts in rig.steps} == {REVIEWS: 0, CART: 0}
+    with capture_logs() as logs:
+        rig.renewer.note_silence(WEST, rig.now)
+        assert (rig.renewed_within(10), rig.for_peers) == ({REVIEWS, CART}, [])
+    assert [(line["event"], line["names"]) for line in logs] == [("connections_renewed", 2)]
+    rig.renewer.follow_store(Renewed())
+    rig.renewer.follow_store(rig.renewer.to_store())
+    rig.wait(300)
+    assert len(rig.steps) == 2 * 4
+
+    successor = Rig()
+    successor.renewer.follow_store(rig.renewer.to_store())
+    successor.wait(300)
+    assert [step[1:] for step in successor.steps] == [(CART, 4), (REVIEWS, 4)]
+
+
+@pytest.mark.parametrize(("next_ready", "renewals"), [("a", 0), ("c", 1)])
+def test_peers_keep_their_connections_to_a_gateways_only_replica_until_another_one_is_ready(
+    next_ready, renewals
+):
+    rig = Rig({})
+    rig.commit(gateway_replicas={"b": True})
+    rig.commit(gateway_replicas={"b": None})
+    rig.for_peers.clear()
+    rig.commit(gateway_replicas={"a": None})
+    rig.wait(30)
+    assert not rig.for_peers
+    rig.commit(gateway_replicas={next_ready: False})
+    rig.wait(30)
+    assert len(rig.for_peers) == renewals
 
 
 @pytest.mark.parametrize(("away", "renewed"), [(20, {REVIEWS}), (1, {REVIEWS, CART})])

@@ -8,7 +8,8 @@ from msgspec.structs import replace
 from peerd.model.address import Locality
 from peerd.model.federation import Capacity, FederatedService
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS, DRAIN_SECONDS
-from peerd.peering.core.connection_renewals import ConnectionRenewals
+from peerd.model.work_budget import WorkBudget
+from peerd.peering.core.connection_renewals import ConnectionRenewals, RenewalCounts
 from peerd.peering.core.resources import (
     decode_capacity,
     decode_federated_service,
@@ -20,10 +21,10 @@ HOSTS = "reviews.shop.mesh.internal", "reviews.shop.svc.cluster.local"
 SERVICE = FederatedService("reviews", "shop", *HOSTS, capacity=(Capacity("west", Locality(), 6),))
 
 
-def begun(*names, delay=0):
-    renewals = ConnectionRenewals()
+def begun(*names, delay=0, counts=None, is_urgent=True):
+    renewals = ConnectionRenewals(counts or RenewalCounts(WorkBudget()))
     renewals.put([(name, SERVICE) for name in names])
-    renewals.begin([(name, delay) for name in names], 0)
+    renewals.begin(names, delay, is_urgent=is_urgent)
     return renewals
 
 
@@ -33,17 +34,40 @@ def steps(renewals, until=1000):
         yield from ((now, service.renewed_parts) for _, service in renewals.due(now))
 
 
-def test_it_counts_up_and_later_returns_to_what_a_new_replica_would_announce():
+def test_a_count_that_cannot_be_stored_returns_to_what_a_new_replica_would_announce():
     renewals = begun("a")
     assert list(steps(renewals)) == [(0, 1), (2, 2), (4, 3), (6, 4), (66, 3), (68, 2), (70, 1), (72, 0)]
     assert (renewals.put([("a", SERVICE)]), renewals.next_due()) == ([("a", SERVICE)], None)
+
+
+def test_a_stored_count_stays_until_the_next_cause():
+    renewals = begun("a", counts=(counts := RenewalCounts(WorkBudget())))
+    counts.follow_store(counts.to_store(), 1, at_once=False)
+    assert [parts for _, parts in steps(renewals)] == [1, 2, 3, 4]
+    renewals.begin(["a"], 1000, is_urgent=True)
+    counts.follow_store(counts.to_store(), 1001, at_once=False)
+    assert [parts for _, parts in steps(renewals, 2000)] == [3, 2, 1, 0]
+
+
+@pytest.mark.parametrize(("at_once", "first", "later"), [(True, 4, []), (False, 0, [60, 62, 64, 66])])
+def test_a_new_replica_takes_the_stored_count_and_an_older_one_follows_in_steps(at_once, first, later):
+    renewals = begun(counts=(counts := RenewalCounts(WorkBudget())))
+    counts.follow_store(["a"], 0, at_once=at_once)
+    assert renewals.put([("a", SERVICE)])[0][1].renewed_parts == first
+    assert [now for now, _ in steps(renewals)] == later
+
+
+def test_renewals_that_can_wait_take_turns_of_the_budget():
+    announced = list(steps(begun(*map(str, range(600)), is_urgent=False), 50))
+    starts = Counter(now for now, parts in announced if parts == 1)
+    assert (starts.total(), max(starts.values())) == (600, 40)
 
 
 @pytest.mark.parametrize("second", [1, 5, 7, 30, 67, 71, 73, 100])
 def test_a_further_cause_at_any_moment_renews_each_part_within_17_seconds(second):
     renewals = begun("a")
     *_, (_, before) = steps(renewals, second)
-    renewals.begin([("a", 0)], second)
+    renewals.begin(["a"], second, is_urgent=True)
     assert {before, *(parts for _, parts in steps(renewals, second + 17))} == {0, 1, 2, 3, 4}
 
 

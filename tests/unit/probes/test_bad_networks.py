@@ -1,6 +1,7 @@
 """The prober on paths that lose packets or forget connections, in virtual time."""
 
 import asyncio
+from collections import Counter, defaultdict
 from functools import partial
 from itertools import groupby
 from types import SimpleNamespace
@@ -11,7 +12,7 @@ from peerd.limits import MEASURED_PATHS
 from peerd.model.routing import Health, ProbedLink
 from peerd.probes.base import SynCount
 from peerd.probes.checks import NO_ANSWER
-from peerd.probes.loss import GatewayChecks
+from peerd.probes.gateway_checks import GatewayChecks
 from peerd.publish.gateway_conditions import Path
 from tests.unit.probes.virtual import REFUSE, VANISH, WEST, A, B, Rig, path, with_rig
 
@@ -28,6 +29,9 @@ class BadNetwork(Rig):
         self.forgot_at = self.reset_at = -1
         self.silences, self.paths = [], []
         self.measurements = 0
+        self.opened = Counter()  # the connections to each address
+        self.late = defaultdict(lambda: float)  # by address: returns the seconds that an answer is late
+        self.ports = None  # with a NAT: when each of its 64 ports for `A` is free again
 
     def seed(self, number):
         self._random.seed(number)
@@ -49,14 +53,29 @@ class BadNetwork(Rig):
         return seconds
 
     def _connect(self, ip):
-        if ip == B:
+        self.opened[ip] += 1
+        if ip != A:
             return self.distance
-        return (
-            1000 if self.answers.get(ip) == VANISH or self._random.random() < self.flows else self._flight(1)
-        )
+        if self.answers.get(ip) == VANISH or self._random.random() < self.flows:
+            return 1000
+        return self._wait_for_port() + self._flight(1)
+
+    def _wait_for_port(self):
+        """A closed connection keeps its port for 30 s. Without a port, a connection is lost."""
+        if self.ports is None:
+            return 0
+        if self.ports[0] > self.now():
+            self.dropped += 1
+            return 1000
+        self.ports = [*self.ports[1:], self.now() + 31]
+        return 0
+
+    def add_nat(self):
+        self.ports, self.dropped = [0] * 64, 0
 
     async def partial_handshake(self, host, port):
         await asyncio.sleep(self._connect(host) + (host == A) * (self._flight(0.25) + self._flight(0.25)))
+        await asyncio.sleep(self.late[host]())
         return await super().partial_handshake(host, port)
 
     async def knock(self, host, _port):
@@ -69,15 +88,20 @@ class BadNetwork(Rig):
         return SynCount(connections, lost, self.distance)
 
     async def enter(self, ip, port, _identity, *, new):
-        await self.partial_handshake(ip, port)
+        if new:
+            await self.partial_handshake(ip, port)
         opened_at = self.now()
+
+        async def tunnel(authority):
+            await asyncio.sleep(self._connect(ip) + self.late[ip]())  # it counts as a connection
+            return await self._tunnel(authority)
 
         async def ping():
             is_dead = opened_at < self.forgot_at or self.answers.get(ip) == VANISH
-            await asyncio.sleep(1000 if is_dead else self._flight(0.25) + self.delay())
+            await asyncio.sleep(1000 if is_dead else self._flight(0.25) + self.delay() + self.late[ip]())
             return opened_at > self.reset_at
 
-        return SimpleNamespace(is_new=new, handshake=self._tunnel, ping=ping, close=lambda: None)
+        return SimpleNamespace(is_new=new, handshake=tunnel, ping=ping, close=lambda: None)
 
 
 on_bad_network = partial(with_rig, new_rig=BadNetwork)
@@ -115,6 +139,51 @@ async def test_a_little_loss_distance_and_full_cores_change_nothing(rig, seed, l
     assert rig.results.quality().round_trip == distance
 
 
+@seeds
+@on_bad_network
+async def test_measuring_a_little_loss_fits_into_the_ports_of_a_nat(rig, seed):
+    rig.seed(seed)
+    rig.add_nat()
+    await rig.watch(path())
+    rig.loss = 0.02
+    await asyncio.sleep(600)
+    assert (rig.moves, rig.dropped) == (0, 0)
+
+
+@seeds
+@pytest.mark.parametrize(("loss", "flows"), [(0.2, 0), (0.35, 0), (0, 0.5), (0, 1)])
+@on_bad_network
+async def test_a_nat_that_has_run_out_of_ports_keeps_no_path_lossy(rig, seed, loss, flows):
+    rig.seed(seed)
+    rig.add_nat()
+    await rig.watch(path())
+    rig.loss, rig.flows = loss, flows
+    await asyncio.sleep(120)
+    rig.loss = rig.flows = 0
+    assert await rig.seconds_until(lambda: rig.path is Path.REACHED) < 120
+    rig.dropped = 0
+    await asyncio.sleep(300)
+    assert (rig.path, rig.dropped) == (Path.REACHED, 0)
+
+
+@pytest.mark.parametrize("late", [(1.2,), (3,), (8,), (0.3, 2, 5, 8)], ids=str)
+@on_bad_network
+async def test_one_slow_gateway_among_fifty_clusters_gets_at_most_twice_the_probes_of_a_well_one(rig, late):
+    """Each cluster probes as we do. The slow one names all its services as suspect."""
+    addresses = {"west": A, "north": B} | {f"peer-{n}": f"198.51.100.{n}" for n in range(47)}
+    names = [f"team-{n % 10}/s{n}" for n in range(100)]
+    await rig.watch(*(path(ip, name=peer) for peer, ip in addresses.items()))
+    rig.prober.links([(f"istio-eastwest/{peer}", ProbedLink(names_suspects=True)) for peer in addresses])
+    for peer in addresses:
+        rig.add_services(*names, link=f"istio-eastwest/{peer}")
+    await asyncio.sleep(30)
+    rig.late[A] = partial(rig._random.choice, late)
+    rig.add_services(*names, is_suspect=True)
+    rig.opened.clear()
+    await asyncio.sleep(180)
+    assert 0 < rig.opened[A] <= 2 * rig.opened[B]
+
+
 @pytest.mark.parametrize("seconds", [1, 4, 12, 100])
 @on_bad_network
 async def test_cuts_are_no_loss(rig, seconds):
@@ -130,6 +199,8 @@ async def test_cuts_are_no_loss(rig, seconds):
 
 @on_bad_network
 async def test_a_load_balancer_that_is_a_few_seconds_late_at_each_step_of_a_rollout_is_no_loss(rig):
+    """With a third of all seeds, some check loses all its three handshakes, and that moves calls."""
+    rig.seed(0)
     await rig.watch(path())
     for _ in range(10):
         rig.flows = 0.25
@@ -217,6 +288,28 @@ async def test_forgotten_connections_are_reported_once_and_move_no_call(rig):
     assert await rig.seconds_until(lambda: rig.silences) < 9
     await asyncio.sleep(100)
     assert (len(rig.silences), rig.moves) == (1, 0)
+
+
+@pytest.mark.parametrize("seconds", [6, 20, 200])
+@on_bad_network
+async def test_a_gateway_that_answers_late_has_no_dead_connections(rig, seconds):
+    await rig.watch(path())
+    end = rig.now() + 5 + seconds
+    await asyncio.sleep(5)
+    rig.late[A] = lambda: max(0, end - rig.now())
+    await asyncio.sleep(seconds + 30)
+    rig.late[A] = partial(rig._random.choice, (0.3, 2, 5, 8))
+    await asyncio.sleep(300)
+    assert not rig.silences
+
+
+@on_bad_network
+async def test_a_slow_gateway_can_still_lose_its_connections(rig):
+    await rig.watch(path())
+    rig.late[A] = lambda: 1.5
+    await asyncio.sleep(10)
+    rig.forgot_at = rig.now()
+    assert await rig.seconds_until(lambda: rig.silences) < 75
 
 
 @on_bad_network

@@ -83,6 +83,20 @@ async def test_each_relapse_takes_longer_to_forgive_but_never_a_minute(rig):
     assert waits == pytest.approx([15, 30, 45, 45, 15], abs=1.1)
 
 
+@with_rig
+async def test_a_gateway_that_fails_again_before_it_is_stable_counts_as_flapping(rig):
+    await rig.watch(path())
+    healths = []
+    for calm in (3, 3, 400, 0):
+        rig.answers[A] = REFUSE
+        await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE)
+        del rig.answers[A]
+        await rig.seconds_until(lambda: rig.path is Path.RECOVERING)
+        healths.append(rig.results.probed().addresses[0].health)
+        await asyncio.sleep(calm)
+    assert healths == [Health.RECOVERING, Health.FLAPPING, Health.FLAPPING, Health.RECOVERING]
+
+
 @pytest.mark.parametrize(
     ("fault", "outage", "wait"),
     [(VANISH, 4, 0), (VANISH, 10, 10), (VANISH, 20, 10), (VANISH, 35, 0), (REFUSE, 20, 0)],

@@ -89,8 +89,12 @@ async def test_a_lasting_fault_is_written_slowly_and_first_where_no_path_is_left
     rig = await started(120)
     route(rig, range(110), DEAD)
     route(rig, range(110, 120), LAST_DEAD, here=False)
-    await rig.work(122)
-    assert routed(rig, 120) == {"False, NoWay": 10, "True, Moved": FAULT_REWRITES.value, "True, AsUsual": 105}
+    await rig.work(128)
+    assert routed(rig, 120) == {
+        "False, NoWay": 10,
+        "True, Moved": 2 * FAULT_REWRITES.value,
+        "True, AsUsual": 100,
+    }
     await rig.work(30)
     assert routed(rig, 120) == {"False, NoWay": 10, "True, Moved": 110}
 

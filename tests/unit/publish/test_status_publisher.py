@@ -3,11 +3,12 @@
 import msgspec
 import pytest
 
-from peerd.limits import FIRST_STATUS_S, STATUS_REWRITES
+from peerd.limits import FIRST_STATUS_S, RETURNING_NAMES, STATUS_REWRITES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.routing import ClusterRoute, Effect, Reason, Route
+from peerd.model.work_budget import Work
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
@@ -293,6 +294,7 @@ async def test_one_change_of_a_peer_rewrites_its_link_at_once_and_its_services_l
         (key, msgspec.structs.replace(name, unusual=stale)) for key, name in names.items()
     )
     rig.peer(PeerState.STALE, synced=True, error="no answer")
+    rig.budget.spend(Work(RETURNING_NAMES), len(names), rig.clock.monotonic())  # their calls have just moved
     await rig.work(4)
     assert [write[1] for write in rig.api.writes] == ["gateways"]
     await rig.work(2)
