@@ -49,7 +49,9 @@ class Fabric:
         self.halved = set()  # clusters to whose port 15008 half of all connections get no packet through
         self.forgotten = Counter()  # by cluster: how often its firewall has forgotten all open connections
         self.deaths = []  # pairs of a cluster, and a time at which connections of Envoys to its gateway died
-        self.queued = Counter()  # by cluster: the seconds by which overload delays a handshake there
+        self.queued = Counter()  # by cluster: the seconds by which overload delays an answer there
+        self.probes = Counter()  # by cluster: the connections and tunnels that probes have opened to it
+        self.events = Counter()  # by kind: the changes that istiods have read from mirrors
         self.blind = set()  # hosts whose packets to any port 15008 vanish
         self.connections = {}
         self.tampered = {}  # functions that change responses, by server and client (lies.py, upgrades.py)
@@ -146,6 +148,7 @@ class Host:
         return self
 
     async def handshake(self, ip, _port, **_):
+        self.fabric.probes[self.fabric.cluster_at(ip)] += 1
         fault = self.fabric.fault(self.name, ip)
         identities = self.fabric.pods[ip][1:] if ip in self.fabric.pods else GATEWAYS
         if fault == "vanish":
@@ -164,11 +167,13 @@ class Host:
     partial_handshake = handshake
 
     async def knock(self, ip, _port):
+        self.fabric.probes[self.fabric.cluster_at(ip)] += 1
         is_lost = self.fabric.fault(self.name, ip) == "vanish"
         await asyncio.sleep(_SYN_SECONDS if is_lost else self.fabric.handshake_seconds(ip, _FLIGHTS[:2]))
 
     async def count_syns(self, ip, _port, connections):
         """A refusal is an answer too, but it has no round trip. Overload delays no kernel."""
+        self.fabric.probes[self.fabric.cluster_at(ip)] += connections
         fault = self.fabric.fault(self.name, ip)
         times = (self.fabric.handshake_seconds(ip, _FLIGHTS[:2]) for _ in range(connections))
         answered = [] if fault == "vanish" else [seconds for seconds in times if seconds < 1]
@@ -209,6 +214,8 @@ class GatewayConnection:
         while (fault := fabric.fault(self._host.name, self._ip)) == "vanish" or self._loses_round_trip():
             await asyncio.sleep(wait)
             wait *= 2
+        if delay := fabric.queued[self._cluster]:
+            await asyncio.sleep(delay)
         return not fault
 
     def _loses_round_trip(self):

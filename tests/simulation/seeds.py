@@ -39,7 +39,8 @@ _ASKED = 7  # and one in so many of those has `global-names: asked`
 _ADDON_PHASE_SECONDS = 55.0  # these clusters need more processor time
 _ROLLOUTS = 6  # one in so many seeds has mode addon with weights, waypoints, subsets and rollouts
 _ROLLOUT_PHASE_SECONDS = 40.0
-_WITH_ENVOYS = "forgetful firewall", "unready gateway replica", "little loss", "dead gateway"  # lone faults
+# These lone faults also count the connections of Envoys.
+_WITH_ENVOYS = "forgetful firewall", "unready gateway replica", "little loss", "dead gateway", "slow gateways"
 _STEERING = 4  # one in so many seeds has annotations that steer calls
 
 

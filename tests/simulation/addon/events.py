@@ -9,6 +9,7 @@ from peerd.transport.tasks import cancel_all
 from tests.simulation import faults
 from tests.simulation.addon.checks import LONG_EXPIRY
 from tests.simulation.addon.overload import limit_gateways
+from tests.simulation.addon.stress import answer_late
 from tests.simulation.faults import NotNow, add_event, some
 from tests.simulation.network_faults import cut_for_a_while, dead_gateway
 from tests.simulation.process_faults import start_later
@@ -144,6 +145,18 @@ async def gateways_with_a_limit(chaos, random):
     chaos.note("network", f"gateways carry {reserve} times their load; that of {peer.name} is away for 4 s")
     chaos.later(4.0, partial(fabric.blocked.__delitem__, peer.name))
     for_a_while(chaos, 120.0, limit_gateways(chaos.world, cluster, reserve))
+
+
+@fault
+async def slow_gateways(chaos, random):
+    """One or all gateways answer late, and no packet is lost."""
+    world, peer = chaos.world, _peer_behind_gateway(chaos, random)
+    if any(world.fabric.queued.values()):
+        raise NotNow
+    others = [name for name, cluster in world.clusters.items() if cluster not in world.addons]
+    peers, seconds = random.choice(([peer.name], sorted({peer.name, *others}))), random.choice((8.0, 100.0))
+    chaos.note("network", f"the gateways of {', '.join(peers)} answer late for {seconds:.0f} s")
+    for_a_while(chaos, seconds, answer_late(world.fabric.queued, peers, random))
 
 
 def _peer_behind_gateway(chaos, random):

@@ -57,6 +57,7 @@ class HttpClient:
 
     def __init__(self, host, address, token):
         self._host, self._address, self._token = host, address, token
+        self.fabric = host.fabric
         self._channel = None  # for new requests
         self._channels = []
         self._dialling = asyncio.Lock()

@@ -87,6 +87,8 @@ class Reflector:
 
     def _take(self, event, objects):
         tree = event["object"]
+        if event["type"] != "BOOKMARK" and not self._wants_list:
+            self._client.fabric.events[tree["kind"]] += 1
         if event["type"] == "DELETED":
             del objects[_key(tree)]
         elif event["type"] != "BOOKMARK":

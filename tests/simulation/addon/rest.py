@@ -36,6 +36,7 @@ BOUNDS = {
     "replica without probes": Bound(2, 4),  # the paths to two peers may fail and return one after the other
     "gateways with a limit": Bound(4, 8, 120.0),  # a peer may break once under the calls of the other
     **dict.fromkeys(("little loss", "forgetful firewall", "unready gateway replica"), _NOTHING),
+    "slow gateways": Bound(12, 12, 100.0),  # the only other path may flap too, and this mesh is small
     "packet loss": Bound(2, 2, 300.0, 120),
 }
 

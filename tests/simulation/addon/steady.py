@@ -52,8 +52,11 @@ def _reason(tree, ending):
 
 
 @asynccontextmanager
-async def steady_mesh(services, *, is_flat=False, expire_after=""):
-    """*services* has the Pods of s0, s1 and so on, by cluster. The checks of seeds are off."""
+async def steady_mesh(services, *, is_flat=False, expire_after="", envoys_call=False, links=None):
+    """*services* has the Pods of s0, s1 and so on, by cluster. The checks of seeds are off.
+
+    East links to all others. *links* has the peers of further clusters.
+    """
     replicas = {cluster: 1 for pods in services for cluster in pods} | {"east": 2}
     with scratch() as place:
         networks = dict.fromkeys(replicas if is_flat else (), "flat")
@@ -67,8 +70,11 @@ async def steady_mesh(services, *, is_flat=False, expire_after=""):
                     objects.service(name, BY_RULE, ports=(HTTP,), clusterIP=address)
                 )
                 world.scale(cluster, name, count)
-        for peer in sorted(replicas.keys() - {"east"}):
-            world.link("east", peer, expire_after)
+        if envoys_call:
+            world.let_envoys_call_services(f"s{number}" for number in range(len(services)))
+        for cluster, peers in {"east": sorted(replicas.keys() - {"east"}), **(links or {})}.items():
+            for peer in peers:
+                world.link(cluster, peer, expire_after)
         with watched_logs(world.fail, world.expects_error):
             try:
                 await world.start()

@@ -82,10 +82,10 @@ class AddonWorld(BaseWorld):
             for number in range(1, count + 1):
                 self.start_istiod(f"istiod-{name}-{number}", self.clusters[name])
 
-    def let_envoys_call_services(self):
+    def let_envoys_call_services(self, names=NAMES):
         """Otherwise they call only some global names."""
         self.envoys_call_services = True
-        hosts = *CALLED_BY_ENVOYS.values(), *(f"{name}.shop.svc.cluster.local" for name in NAMES)
+        hosts = *CALLED_BY_ENVOYS.values(), *(f"{name}.shop.svc.cluster.local" for name in names)
         for cluster in self.addons:
             cluster.apply(_mesh_config(hosts))
 
