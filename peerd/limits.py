@@ -424,6 +424,9 @@ DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
 PLACES = Limit("places", 64, "places",
     "The endpoints are counted per zone. If there are still too many places, they are counted per region.",
     "A place is a combination of network and locality. The limit applies to each service of a peer.")
+PORT_SETS = Limit("port_sets", 16, "sets",
+    "All ready Pods of the peer's service count for all its ports.",
+    "A set has the Pods of a service that have the same ports. Each costs callers an endpoint.")
 SELECTED_ACCOUNTS = Limit("selected_accounts", 256, "service accounts",
     "Callers do not reach the service in that peer. Its status says so.",
     "In mode addon, each account that serves a service in a peer is a Pod in istiod's memory.")

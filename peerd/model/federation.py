@@ -1,5 +1,6 @@
 """The state of peers, and the data that clusters exchange about themselves and their global services."""
 
+from collections import Counter
 from collections.abc import Iterable
 from enum import StrEnum
 
@@ -61,6 +62,21 @@ def count_healthy(capacities: Iterable[Capacity]) -> int:
     return sum(capacity.healthy for capacity in capacities)
 
 
+def merge_capacities(capacities: Iterable[Capacity]) -> tuple[Capacity, ...]:
+    """Return one sum for each network and locality, sorted."""
+    sums: Counter[tuple[str, Locality]] = Counter()
+    for capacity in capacities:
+        sums[capacity.network, capacity.locality] += capacity.healthy
+    return tuple(sorted(Capacity(*place, healthy) for place, healthy in sums.items()))
+
+
+class PortSet(Record, frozen=True):
+    """The healthy endpoints that have exactly these ports of a service."""
+
+    ports: frozenset[int]
+    capacity: tuple[Capacity, ...]
+
+
 class NamedPod(Record, frozen=True):
     """A hostname of a headless service's Pods. Each hostname has a global name of its own."""
 
@@ -116,6 +132,22 @@ class FederatedService(Record, frozen=True):
     no_spreading: bool = False  # its owner has set `spread-requests=false`
     groups: PodGroups = NO_GROUPS  # among which the exporter's gateway can choose
     pods_unready: bool = False  # it has Pods, but none that is ready and that peers can call
+    # Only if some endpoints of `capacity` lack a port: the same by their ports, the main ones first.
+    port_sets: tuple[PortSet, ...] = ()
+
+    @property
+    def declared_ports(self) -> frozenset[int]:
+        return frozenset(port.number for port in self.ports)
+
+    @property
+    def main_ports(self) -> frozenset[int]:
+        """The ports of the endpoints that count where one number must stand for all ports."""
+        return self.port_sets[0].ports if self.port_sets else self.declared_ports
+
+    @property
+    def served_ports(self) -> frozenset[int]:
+        """The ports, without those that all its ready endpoints lack."""
+        return self.main_ports.union(*(each.ports for each in self.port_sets))
 
     @property
     def is_renewing(self) -> bool:

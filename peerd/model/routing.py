@@ -256,6 +256,7 @@ class Route(Record, frozen=True):
     part: float | None = None
     missing_ports: tuple[int, ...] = ()  # it stands by for ztunnels, because it lacks these ports of ours
     closed_ports: tuple[int, ...] = ()  # or because it has closed these to this cluster
+    only_ports: tuple[int, ...] = ()  # it gets only their calls, because no healthier cluster serves them
 
     def weight(self, capacity: int) -> int:
         """Return the weight of *capacity* endpoints: at least 1, unless the share is 0."""
@@ -281,6 +282,8 @@ class Route(Record, frozen=True):
         """The end of a sentence that begins with the cluster's name."""
         if ports := unusable_ports_text(self.missing_ports, self.closed_ports):
             return f"stands by for ztunnels, because it {ports}"
+        if self.only_ports:
+            return f"{self.reason.text}, but alone serves port {some([str(to) for to in self.only_ports])}"
         if self.part is None or not (self.part or self.reason is Reason.DRAINED):
             return self.reason.text
         gets = f"gets {self.percent:g} %"

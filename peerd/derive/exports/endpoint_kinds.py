@@ -8,8 +8,10 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum, auto
 from typing import Any, TypeVar
 
+from peerd.derive.exports.ready_endpoints import ReadyEndpoints
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.pod_facts import PodFacts, PodShape
+from peerd.derive.local.services import ServiceInfo
 from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, takes_names
 from peerd.model import keys
 from peerd.model.address import NetworkMode, ServicePorts, Withheld, Workload
@@ -59,7 +61,10 @@ class Template(Record, frozen=True, order=True):
 
 
 class EndpointKinds:
-    """`kinds`, `owners` and `templates`, each by the resource name of a service; and all `shapes` of Pods."""
+    """`kinds`, `owners` and `templates`, each by the resource name of a service; and all `shapes` of Pods.
+
+    `ready` counts the ready endpoints.
+    """
 
     def __init__(
         self,
@@ -70,6 +75,7 @@ class EndpointKinds:
         endpoints: Endpoints,
     ) -> None:
         self._endpoints = endpoints
+        self.ready = ReadyEndpoints(engine, workloads, endpoints)
         # Nearly all workloads have a ztunnel. Rules about the others read only this small table.
         self.without_ztunnel = engine.filter(
             "workloads without a ztunnel", workloads, lambda workload: not has_ztunnel(workload)
@@ -82,6 +88,13 @@ class EndpointKinds:
         self.kinds = _by_service(engine, kinds, lambda kind: kind.entry.service)
         self.owners = _by_service(engine, owners, lambda owner: owner.service)
         self.templates = _by_service(engine, templates, lambda template: template.service)
+
+    def keeps_own_ports(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether the ServiceEntry of a global name may have only the ports of our service *info*.
+
+        istiod would give each further port to our waypoint and Pods, and no peer may open a port on these.
+        """
+        return info.service.has_waypoint or bool(ctx.find(self.kinds, info.key))
 
     def _templates(self, ctx: Context, shape: PodShape, _shape: PodShape) -> tuple[Template, ...] | None:
         mode = dict(shape.labels).get(keys.DATAPLANE_MODE, "")

@@ -4,8 +4,7 @@ Capacities and identities are sums over local workloads, so a changed Pod only u
 other Pod is read again (decision D3).
 """
 
-from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -14,6 +13,7 @@ from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.outside_endpoints import OutsideEndpoints
 from peerd.derive.exports.pod_groups import LocalPodGroups
+from peerd.derive.exports.ready_endpoints import CapacityKey, capacity_of
 from peerd.derive.exports.relays import Relays, admitted_clusters
 from peerd.derive.exports.routed_pods import RoutedPods
 from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
@@ -26,20 +26,24 @@ from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
-from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
-from peerd.model.federation import Capacity, FederatedService, NamedPod, count_healthy
+from peerd.model.address import GatewayAddress, NamespacedHostname, Workload
+from peerd.model.federation import (
+    Capacity,
+    FederatedService,
+    NamedPod,
+    PortSet,
+    count_healthy,
+    merge_capacities,
+)
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import SPREAD_REQUESTS
 from peerd.model.pod_groups import NO_GROUPS
 from peerd.model.protection import Protection
 from peerd.model.record import Record
 
-# Service, network, locality, and whether these endpoints accept calls from a gateway themselves.
-_CapacityKey = tuple[str, str, Locality, bool]
 # The service, the endpoints' namespace, their service account, and whether they have only a sidecar.
 _AccountKey = tuple[str, str, str, bool]
 
-_NOWHERE = Locality()
 _NOT_NARROWED = Narrowed()
 
 
@@ -48,20 +52,6 @@ class Account(Record, frozen=True):
 
     namespace: str
     account: str
-
-
-def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, int]]:
-    """Return the capacity that a workload adds to its services: 0 unless it is healthy (D27)."""
-    locality = workload.locality or _NOWHERE
-    amount = workload.weight
-    if workload.status is not WorkloadStatus.HEALTHY:
-        amount = 0
-    ztunnel = has_ztunnel(workload)
-    return [
-        ((entry.service, workload.network, locality, ztunnel or takes_names(workload, entry)), amount)
-        for entry in workload.services
-        if entry.ports  # otherwise it lacks all named target ports, and takes no call
-    ]
 
 
 def _accounts_of(_uid: str, workload: Workload) -> Iterable[tuple[_AccountKey, int]]:
@@ -80,8 +70,8 @@ def _accounts_of(_uid: str, workload: Workload) -> Iterable[tuple[_AccountKey, i
     ]
 
 
-def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, int]]:
-    return _capacity_of(_uid, workload) if has_only_sidecar(workload) else ()
+def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[CapacityKey, int]]:
+    return capacity_of(_uid, workload) if has_only_sidecar(workload) else ()
 
 
 class Summaries:
@@ -97,16 +87,13 @@ class Summaries:
         self.behind_waypoints = WaypointEndpoints(engine, given)
         self._mesh = given.mesh
         self._kinds = given.kinds
+        self.keeps_own_ports = given.kinds.keeps_own_ports
         self._waypoints_know_names = given.settings.mode.waypoints_know_names
         self._has_grants = given.settings.mode.has_mirrors
         self._gateways = given.inputs.gateways
         self._services = given.inputs.services
         self._global_services = given.global_services
-        capacity = engine.derive(
-            "capacity", engine.aggregate("capacity sums", given.workloads, _capacity_of), self._usable
-        )
-        # Key: the local Service's resource name, and whether the endpoints accept calls from a gateway.
-        self._capacity = engine.index("capacity of services", capacity, lambda key, _capacity: (key[::3],))
+        self._ready = given.kinds.ready
         accounts = engine.derive(
             "accounts", engine.aggregate("account sums", given.workloads, _accounts_of), _account
         )
@@ -115,7 +102,7 @@ class Summaries:
         with_sidecar = engine.derive(
             "capacity with sidecars",
             engine.aggregate("sidecar sums", (given.kinds.without_ztunnel,), _sidecars_of),
-            self._usable,
+            self._ready.usable,
         )
         self._with_sidecar = engine.index(
             "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
@@ -144,20 +131,12 @@ class Summaries:
             ),
         )
 
-    def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
-        """Endpoints that are not ready count only for a service that publishes them."""
-        service, network, locality, _ = key
-        amount = total.amount
-        if total.records > amount and ctx.get(self._global_services.publishing, service) is not None:
-            amount = total.records
-        return Capacity(network, locality, amount) if amount else None
-
     def _summary(self, ctx: Context, _key: str, scoped: ScopedService) -> FederatedService | None:
         definition = scoped.definition
         if definition is None:
             return None
         mesh = self._mesh.of(ctx)
-        sidecars = self.sidecars(ctx, scoped)
+        sets, sidecars = self._reachable(ctx, scoped), self.sidecars(ctx, scoped)
         bridge = ctx.same(self.bridges)
         narrowed = ctx.same(self._global_services.narrow.table) or _NOT_NARROWED
         local_host = self._global_services.local_host(definition.name, definition.namespace)
@@ -173,8 +152,9 @@ class Summaries:
             ports=definition.ports,
             identities=self._identities(ctx, scoped, with_sidecars=bool(sidecars)),
             # We do not export endpoints in other networks.
-            capacity=tuple(each for each in self.capacity(ctx, scoped) if each.network == mesh.network),
-            sidecars=tuple(each for each in sidecars if each.network == mesh.network),
+            capacity=_in_network(_all_of(sets), mesh.network),
+            port_sets=self._port_sets(ctx, scoped, sets, frozenset(to.number for to in definition.ports)),
+            sidecars=_in_network(sidecars, mesh.network),
             bridge=() if bridge is None else bridge.identities,
             distribution=definition.distribution,
             waypoint=scoped.waypoint,
@@ -236,24 +216,48 @@ class Summaries:
             yield NamedPod(hostname, ready, () if names == (hostname,) else names)
 
     def capacity(self, ctx: Context, scoped: ScopedService) -> tuple[Capacity, ...]:
-        """Return the healthy endpoints that other clusters can reach, by network and locality.
+        """Return the healthy endpoints that other clusters can reach, by network and locality."""
+        return _all_of(self._reachable(ctx, scoped))
+
+    def _reachable(self, ctx: Context, scoped: ScopedService) -> tuple[PortSet, ...]:
+        """Return the healthy endpoints that other clusters can reach, by their ports.
 
         If the service has a waypoint with a healthy Pod, all its endpoints count, because a waypoint can
         reach endpoints without a ztunnel too.
         """
-        direct = ctx.find(self._capacity, (scoped.info.key, True))
-        if not waypoints_of(scoped.info):
-            return tuple(sorted(direct))
-        if not self._has_working_waypoint(ctx, scoped):
+        has_waypoint = bool(waypoints_of(scoped.info))
+        if has_waypoint and not self._has_working_waypoint(ctx, scoped):
             return ()
-        sums: Counter[tuple[str, Locality]] = Counter()
-        for capacity in (*direct, *ctx.find(self._capacity, (scoped.info.key, False))):
-            sums[capacity.network, capacity.locality] += capacity.healthy
-        return tuple(sorted(Capacity(*place, healthy) for place, healthy in sums.items()))
+        return self._ready.sets(ctx, scoped.info.key, only_direct=not has_waypoint)
+
+    def _port_sets(
+        self, ctx: Context, scoped: ScopedService, sets: Sequence[PortSet], declared: frozenset[int]
+    ) -> tuple[PortSet, ...]:
+        """Return the *sets* as peers get them, or nothing if each endpoint has all ports."""
+        if all(declared <= each.ports for each in sets) or self._has_other_backends(ctx, scoped.info):
+            return ()
+        network = self._mesh.of(ctx).network
+        places = {each.ports & declared: _in_network(each.capacity, network) for each in reversed(sets)}
+        return tuple(PortSet(*each) for each in reversed(places.items()) if all(each))
+
+    def _has_other_backends(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether a route may serve a port that the service's own Pods lack."""
+        return ctx.get(self._global_services.routed.with_other_backends, str(info.object)) is not None
+
+    def has_uneven_pods(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether a ready endpoint of a local service lacks one of its ports, and that matters."""
+        return self._ready.are_uneven(ctx, info) and not self._has_other_backends(ctx, info)
+
+    def served_ports(self, ctx: Context, info: ServiceInfo) -> frozenset[int]:
+        """Return the ports of a local service, without those that all its ready endpoints lack."""
+        if self.has_uneven_pods(ctx, info):
+            return frozenset[int]().union(*self._ready.ports(ctx, info.key))
+        return frozenset(port.service_port for port in info.service.ports)
 
     def endpoints(self, ctx: Context, service: str) -> tuple[Capacity, ...]:
-        """Return all healthy endpoints of a local Service. *service* is the Service's resource name."""
-        return ctx.find(self._capacity, (service, True)) + ctx.find(self._capacity, (service, False))
+        """Return the main healthy endpoints of a local Service. *service* is the Service's resource name."""
+        sets = self._ready.sets(ctx, service)
+        return sets[0].capacity if sets else ()
 
     def count_endpoints(self, ctx: Context, service: str) -> int:
         return count_healthy(self.endpoints(ctx, service))
@@ -265,7 +269,7 @@ class Summaries:
         """
         if waypoints_of(scoped.info) or not self.has_sidecar_port(ctx, scoped):
             return ()
-        return tuple(sorted(ctx.find(self._with_sidecar, scoped.info.key)))
+        return merge_capacities(ctx.find(self._with_sidecar, scoped.info.key))
 
     def has_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
         port = ctx.get(self._sidecar_port, ONLY)
@@ -280,7 +284,7 @@ class Summaries:
         unused = {entry.destination for entry in info.service.weighted_waypoints if not entry.weight}
         for waypoint in waypoints:
             services = self.waypoint_services(ctx, waypoint)
-            is_healthy = any(ctx.find(self._capacity, (service, True)) for service in services)
+            is_healthy = any(self._ready.takes_gateways(ctx, service) for service in services)
             if waypoint not in unused and (is_healthy or not services):
                 return False
         return bool(waypoints)
@@ -333,6 +337,16 @@ def waypoints_of(info: ServiceInfo) -> tuple[GatewayAddress, ...]:
     service = info.service
     weighted = tuple(entry.destination for entry in service.weighted_waypoints)
     return weighted or (() if service.waypoint is None else (service.waypoint,))
+
+
+def _all_of(sets: Sequence[PortSet]) -> tuple[Capacity, ...]:
+    return (
+        sets[0].capacity if len(sets) == 1 else merge_capacities(to for each in sets for to in each.capacity)
+    )
+
+
+def _in_network(capacities: Iterable[Capacity], network: str) -> tuple[Capacity, ...]:
+    return tuple(each for each in capacities if each.network == network)
 
 
 def _account(_ctx: Context, key: _AccountKey, _total: Total) -> Account:

@@ -47,7 +47,7 @@ def _services_of_dual_stack(workload: Workload) -> list[str]:
 
 
 def lost_ports(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
-    """Report the ports that a global name lacks because only some of the peers that serve it have them.
+    """Report the ports of a global name that only some of the peers that serve it have.
 
     This is only for hostnames without a local Service, because such a Service reports the conflict itself.
     """

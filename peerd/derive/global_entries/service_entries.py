@@ -13,6 +13,7 @@ from peerd.derive import labels
 from peerd.derive.addresses import GLOBAL_POOL, choose_allocation
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.placement import EntryPlacement, EntryPlacements
+from peerd.derive.global_entries.pod_selectors import PodSelectors
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.protocols import of_peer
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
@@ -119,6 +120,8 @@ class GlobalServiceEntries:
         self._global_services = given.global_services
         self._hostnames = given.hostnames
         self._kinds = given.kinds.kinds
+        self._keeps_own_ports = given.kinds.keeps_own_ports
+        self._pod_selectors = PodSelectors(engine, given)
         self._placement = placement
         self._weighted = weighted
         hosts = engine.derive(
@@ -128,12 +131,15 @@ class GlobalServiceEntries:
             joined=(given.hostnames.table, given.global_services.closed.names),
         )
         by_service = engine.index("generated hosts by service", hosts, lambda _key, host: (host.service,))
-        groups = engine.derive("generated groups", by_service, self._entries_of_service)
+        groups = engine.derive(
+            "generated groups", by_service, self._entries_of_service, joined=(self._pod_selectors.table,)
+        )
         self.table = engine.derive_many("generated service entries", groups, _keyed_by_object)
         self.targets: Collection[str, EntrySelector] = engine.derive_many(
             "generated targets", groups, lambda _ctx, _service, group: dict(group.targets)
         )
-        self.diagnostics = engine.derive_many("generated diagnostics", groups, self._check_entries)
+        problems = engine.derive_many("generated diagnostics", groups, self._check_entries)
+        self.diagnostics = engine.union("problems of entries", problems, self._pod_selectors.diagnostics)
 
     def _entry_host(self, ctx: Context, _key: str, name: GlobalName) -> _EntryHost | None:
         """Classify a hostname as its service's main global name, its ordinary name or a further name.
@@ -259,13 +265,18 @@ class GlobalServiceEntries:
             self._service_ports(ctx, name, local), local, partial(self._container_port, ctx)
         )
         ports = tuple(port for port in numbered if port.number != HBONE_PORT)
+        selector = placement.selector
+        if local and selector and (pods := ctx.same(self._pod_selectors.table)):
+            # Peers also call the Pods that the entry leaves out. ztunnel then needs the port's number.
+            selector, target = pods.selector, partial(self._container_port, ctx, local)
+            ports = tuple(msgspec.structs.replace(port, target=target(port.number)) for port in ports)
         return GeneratedServiceEntry(
             namespace=placement.namespace,
             name=object_name,
             service=host.service,
             hosts=tuple(each.name.host for each in served),
             ports=() if host.closed else ports,
-            selector=placement.selector or ((private_label, label_value(object_name)),),
+            selector=selector or ((private_label, label_value(object_name)),),
             address=self._proposed_address(ctx, name.host, local, ports),
             subject_alt_names=name.identities,
             outside=placement.outside,
@@ -282,17 +293,15 @@ class GlobalServiceEntries:
     def _service_ports(
         self, ctx: Context, name: GlobalName, local: ServiceInfo | None
     ) -> Sequence[FederatedPort]:
-        """Return the ports for a ServiceEntry: those that all clusters have, or else the oldest definition's.
+        """Return the ports for a ServiceEntry.
 
-        If the clusters have no port in common, a local Service with a waypoint keeps its own ports, and in
-        mode addon so does one with Pods. A peer must not be able to open a port on them.
+        In mode addon, these are the ports of all clusters, unless our Pods or waypoint would get them too.
+        Other modes take those that all clusters have. If there are none, a waypoint keeps its own ports.
         """
-        if name.common_ports:
+        is_addon = self._settings.mode.has_mirrors
+        if name.common_ports and (not is_addon or len(name.common_ports) == len(name.ports)):
             return [port for port in name.ports if port.number in name.common_ports]
-        if local is not None and (
-            local.service.has_waypoint
-            or (self._settings.mode.has_mirrors and ctx.find(self._kinds, local.key))
-        ):
+        if local and (self._keeps_own_ports(ctx, local) if is_addon else local.service.has_waypoint):
             numbers = {port.service_port for port in local.service.ports}
             return [FederatedPort(number) for number in dict(local.protocols) if number in numbers]
         return name.ports

@@ -21,7 +21,7 @@ from peerd.model.bridge import Way
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.hop import HopAddress
 from peerd.model.identity import parse_spiffe_id
-from peerd.model.record import Record
+from peerd.model.record import Record, shared
 
 # Only the service chooses the waypoint (decision D30), so a Namespace's label must not add a waypoint.
 _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
@@ -43,6 +43,8 @@ class _ImportFacts(Record, frozen=True):
     behind_waypoint: str = ""  # the service's `<namespace>/<name>`, if the peer has a waypoint for it
     names: tuple[str, ...] = ()  # the resource names of all its hosts
     with_bridge: Import | None = None
+    declared_ports: frozenset[int] = frozenset()
+    main_ports: frozenset[int] = frozenset()
 
 
 class RemoteWorkloadEntries:
@@ -87,9 +89,8 @@ class RemoteWorkloadEntries:
             for entry in workload.services
             if (target := ctx.get(self._targets, entry.service)) is not None
         ]
-        # A WorkloadEntry serves all ports of a ServiceEntry that selects it. So a ServiceEntry is skipped if
-        # it has a port that the workload lacks.
-        targets = [(target, ports) for target, ports in targets if _has_all_ports(target, ports)]
+        origin = self._import_of(ctx, workload)
+        targets = [(target, ports) for target, ports in targets if self._has_ports(target, ports, origin)]
         if not targets:
             return {}
         entry_labels = dict((_NO_WAYPOINT, *(pair for target, _ in targets for pair in target.selector)))
@@ -98,11 +99,13 @@ class RemoteWorkloadEntries:
             for target, ports in reversed(targets)
             for port in target.ports
             # routed_entries.py may give a port that is named after a container's the number of our Pods.
-            if ports[port.number] != (port.target or port.number)
-            or (self._has_mirrors and workload.addresses and not port.name.startswith(PORT_PREFIX))
+            if port.number in ports
+            and (
+                ports[port.number] != (port.target or port.number)
+                or (self._has_mirrors and workload.addresses and not port.name.startswith(PORT_PREFIX))
+            )
         }
         namespace = targets[0][0].namespace
-        origin = self._import_of(ctx, workload)
         if origin.refuses_envoys and not workload.sidecar:
             return {}  # only local ztunnels can call it, and they get it from peerd (D63)
         if origin.behind_waypoint and self._loops and ctx.get(self._loops.table, origin.behind_waypoint):
@@ -139,6 +142,18 @@ class RemoteWorkloadEntries:
             entry = replace(entry, network="", labels=labels.freeze(entry_labels | tunnel))
         return {f"WorkloadEntry/{namespace}/{entry.name}": entry}
 
+    def _has_ports(self, target: EntrySelector, ports: dict[int, int], origin: _ImportFacts) -> bool:
+        """Return whether a Workload with these *ports* may join a ServiceEntry, which gives it all its ports.
+
+        It may lack those that the main Pods of its peer lack. In mode addon, routing has already decided
+        whether a peer with fewer ports gets calls.
+        """
+        wanted = {port.number for port in target.ports}
+        excused = wanted - origin.main_ports
+        if not self._has_mirrors:
+            excused &= origin.declared_ports
+        return wanted - excused <= ports.keys() and not (wanted and wanted == excused)
+
     def _import_of(self, ctx: Context, workload: Workload) -> _ImportFacts:
         """Return the facts about the imported service that *workload* serves, or else empty ones."""
         origins = (
@@ -167,6 +182,8 @@ def _import_facts(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Im
         service.waypoint and service.resource_name,
         names,
         imported if imported.bridged else None,
+        shared(service.declared_ports),
+        shared(service.main_ports),
     )
 
 
@@ -182,11 +199,6 @@ def _entry_address(workload: Workload, family: IPFamilies) -> str:
     if isinstance(gateway, HopAddress):
         gateway = gateway.direct
     return _UNUSABLE_ADDRESS if gateway and isinstance(gateway.destination, NamespacedHostname) else ""
-
-
-def _has_all_ports(target: EntrySelector, ports: dict[int, int]) -> bool:
-    """Return whether a Workload's *ports*, keyed by service port, include every port of the ServiceEntry."""
-    return all(port.number in ports for port in target.ports)
 
 
 def _locality_text(locality: Locality | None) -> str:

@@ -31,7 +31,6 @@ from peerd.model.address import IPFamilies, Locality, Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.federation import (
     Capacity,
-    FederatedPort,
     FederatedService,
     FederationScope,
     Freshness,
@@ -95,9 +94,10 @@ class Import(Record, frozen=True):
         closed = self.service.protection.closed
         return bool(closed) and key.partition("/")[2] in closed
 
-    def has_ports(self, ports: Iterable[FederatedPort]) -> bool:
-        served = {port.number for port in self.service.ports}.difference(self.closed_ports)
-        return {port.number for port in ports} <= served
+    @property
+    def usable_ports(self) -> frozenset[int]:
+        """The ports that the peer serves, and has not closed to this cluster."""
+        return self.service.served_ports.difference(self.closed_ports)
 
     def bridge_of_envoys(self, *, behind_our_waypoint: bool) -> Way | None:
         """Return the way over the peer's bridge that its endpoints would give istiod's Envoys.
@@ -315,6 +315,9 @@ class Imports:
                 return None
         if key[1] in source.service_health:
             imported = msgspec.structs.replace(imported, origin=source.origin_of(key[1]))
+        if service.port_sets:  # wherever one number stands for all ports, only the main endpoints count
+            counted = msgspec.structs.replace(imported.service, capacity=service.port_sets[0].capacity)
+            imported = msgspec.structs.replace(imported, service=counted)
         if service.capacity and all(place.network != source.network for place in service.capacity):
             imported = self._in_other_networks(ctx, imported)
         if (pairing := ctx.same(self._pairings)) is not None:
@@ -534,6 +537,7 @@ def same_description(old: Import, new: Import) -> bool:
         capacity=new.service.capacity,
         policies=new.service.policies,
         groups=new.service.groups,
+        port_sets=new.service.port_sets,
         pods_unready=new.service.pods_unready,
     )
     return (
@@ -578,4 +582,4 @@ def import_key(peer: str, name: str) -> tuple[str, str]:
 
 def _hosts_of(key: tuple[str, str], endpoint: Workload) -> Iterable[tuple[tuple[str, str], int]]:
     ready = endpoint.weight if endpoint.status is WorkloadStatus.HEALTHY else 0
-    return [((key[0], entry.service), ready) for entry in endpoint.services]
+    return [((key[0], entry.service), ready if entry.ports else 0) for entry in endpoint.services]

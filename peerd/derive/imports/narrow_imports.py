@@ -91,6 +91,7 @@ def _services(imported: Import) -> Iterator[FederatedService]:
                 aliases=hosts[1:],
                 takeover=False,
                 capacity=capacity,
+                port_sets=whole.port_sets if capacity and not hostname else (),
                 sidecars=sidecars,
                 bridge=(),
                 cluster_name=False,

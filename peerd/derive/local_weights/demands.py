@@ -19,7 +19,7 @@ from peerd.derive.local_weights.pod_weight import WeightedPeer, may_need_weight,
 from peerd.derive.routing.assignment import NameFacts
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.tables import RoutingTables
-from peerd.derive.workloads.endpoints import by_service
+from peerd.derive.workloads.endpoints import by_service, ports_in
 from peerd.model.address import Mode, WorkloadStatus
 from peerd.model.federation import count_healthy
 
@@ -82,7 +82,8 @@ class Demands:
         ready, own = count_healthy(name.local_endpoints), weights.get(name.cluster, 0)
         if not is_flat_name and not may_need_weight(ready, own, peers):
             return None
-        host, endpoints = key.partition("/")[2], ctx.find(self._endpoints, info.key)
+        host, main = key.partition("/")[2], self._given.kinds.ready.ports(ctx, info.key)[0]
+        endpoints = [to for to in ctx.find(self._endpoints, info.key) if ports_in(to, info.key) == main]
         pods = [LocalPod(pod, to) for to in endpoints if (pod := ctx.get(self._given.inputs.pods, to.uid))]
         # A peer's weight is divided among its versions.
         versions = min(len(name.subsets), _MOST_VERSIONS) if name.has_named_subsets else 1

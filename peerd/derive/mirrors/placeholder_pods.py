@@ -174,8 +174,9 @@ class PlaceholderPods:
             for address in sorted({ip_text(workload.addresses[0]) for workload in peer.envoy.sidecar_pods}):
                 endpoints.append(self._add_pod(spiffe_id, last, on_our_network, address, ambient=False))
         peer_ports = {port.service_port: port.target_port for entry in first.services for port in entry.ports}
+        is_open = peer_ports.keys() - peer.facts.imported.closed_ports
         ports = tuple(
-            (name, peer_ports[number]) for name, number in self._common_ports() if number in peer_ports
+            (to.name, peer_ports[to.number]) for to in self._target.service.ports if to.number in is_open
         )
         self._add_slice("sidecars", ports, endpoints, for_ztunnels=False)
 
@@ -186,7 +187,7 @@ class PlaceholderPods:
         return shared(((keys.NETWORK, network), *tls))
 
     def _common_ports(self) -> tuple[tuple[str, int], ...]:
-        """Return the name and number of each port of the local Service that the peer has too.
+        """Return the name and number of each port of the local Service that the peer serves too.
 
         Its gateway would refuse calls to the others.
         """

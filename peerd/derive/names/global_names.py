@@ -105,7 +105,7 @@ class GlobalName(Record, frozen=True):
     host: str
     name: str  # of the service
     namespace: str
-    ports: tuple[FederatedPort, ...]  # of the oldest definition (of all, if ServiceExports made the name)
+    ports: tuple[FederatedPort, ...]  # of all definitions; the oldest decides a conflict
     distribution: str  # of the oldest definition
     identities: tuple[str, ...]  # of all peers
     common_ports: frozenset[int]  # the port numbers that every cluster has
@@ -128,7 +128,7 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
     """Merge one or more definitions of one host.
 
     If definitions conflict, the oldest wins, and ties are broken by cluster name (decision D32). A conflict
-    is reported on our own Service, if we have one. Ports are merged only for names that ServiceExports made.
+    is reported on our own Service, if we have one. The name has the ports of all definitions.
     """
     oldest = _oldest(definitions)
     # Use a dict, because it keeps the identities in their nearly sorted order. Sorting a set of 2,000
@@ -138,7 +138,7 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
     port_lists = _without_repeats(definitions, _PORTS)
     numbers = (frozenset(port.number for port in ports) for ports in port_lists)
     ports = oldest.ports
-    if len(port_lists) > 1 and oldest.host.endswith(_CLUSTERSET):
+    if len(port_lists) > 1:
         ports = all_ports(map(_PORTS, sorted(definitions, key=lambda each: (not each.created, each))))
     return GlobalName(
         host=oldest.host,

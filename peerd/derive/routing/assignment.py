@@ -100,6 +100,7 @@ class NameFacts(Record, frozen=True):
     istiod_has_local_mirror: bool
     subsets: tuple[LabelSubset, ...] = ()  # by Pod labels. They divide each peer's weight (derive/subsets)
     is_steered: bool = False  # also by a `min-ready` that is met, which has no `plan`
+    has_replaced_pods: bool = False  # ours count as none, but istiod gives them the calls of their ports
     local_weights: LocalWeights = LocalWeights()
     requests: EnvoyRequests = NO_REQUESTS  # by the owner's routes; known only with rules or steering
 
@@ -160,6 +161,8 @@ class PeerServiceFacts(Record, frozen=True):
     can_use_hop: bool  # the hop knows it, and only its health, a drain or steering could keep calls from it
     uses_hop: bool  # the calls to this peer go through the hop now
     missing_family: str = ""  # the only IP family of some Envoy, if the peer's gateway has no such address
+    lacking_ports: frozenset[int] = frozenset()  # only other clusters serve these (port_plans.py)
+    is_replaced: bool = False  # one of them serves all its other ports too
 
 
 class EntryAssignment(Record, frozen=True):
@@ -178,7 +181,7 @@ class ZtunnelAssignment(Record, frozen=True):
     # The local ports that the peer lacks. ztunnels would call them there too, so only Envoys get the peer.
     missing_ports: tuple[int, ...] = ()
     closed_ports: tuple[int, ...] = ()  # the same for the ports that the peer has closed to this cluster
-    failing_ports: tuple[int, ...] = ()  # the peer lacks these, but steering sends it calls all the same
+    failing_ports: tuple[int, ...] = ()  # the peer lacks these, but it gets calls all the same
 
     @property
     def has_all_ports(self) -> bool:
@@ -264,10 +267,9 @@ class PeerAssignment(Record, frozen=True):
         return self.facts.imported.service.identities + self.hop.retry_identities
 
     @property
-    def envoy_ports(self) -> set[int]:
-        """The ports on which Envoys get the peer's endpoints: those that it has, and has not closed to us."""
-        imported = self.facts.imported
-        return {port.number for port in imported.service.ports}.difference(imported.closed_ports)
+    def envoy_ports(self) -> frozenset[int]:
+        """The ports on which Envoys get the peer's endpoints: those that it serves, and has not closed."""
+        return self.facts.imported.usable_ports
 
     @property
     def min_pods(self) -> int:
@@ -291,11 +293,13 @@ class PeerAssignment(Record, frozen=True):
 
     @property
     def locality_weights(self) -> dict[Locality, int]:
-        """The peer's weight in each of its localities, as istiod sees it."""
+        """The peer's weight in each of its localities, as istiod sees it on the peer's main ports."""
         weights: dict[Locality, int] = defaultdict(int)
         keeps_locality = self.is_direct or self.envoy.keeps_locality
+        has_workers = self.is_direct and bool(self.facts.imported.service.port_sets)
+        ports = max((len(pod.services[0].ports) for pod in self.pods), default=0) if has_workers else 0
         for pod, weight in split_weight(self.weight, self.pods, exact=True):
-            if weight:
+            if weight and len(pod.services[0].ports) >= ports:
                 weights[(keeps_locality and pod.locality) or Locality()] += weight
         return weights
 

@@ -8,7 +8,7 @@ rank, draining may reduce a cluster's share. Steering annotations then decide am
 A hostname may have thousands of peers, so each is judged alone, against sums. Mode addon goes on in rules.py.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from functools import partial
 
 from peerd.derive.combined.given_names import GivenNames
@@ -21,6 +21,7 @@ from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
 from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
+from peerd.derive.routing.port_plans import PortPlan, PortPlans
 from peerd.derive.routing.ranks import (
     BEST,
     BLOCKED,
@@ -94,6 +95,9 @@ class Routing:
             "peers that must see the caller", (given.global_services.guarded_imports,), _needs_caller
         )
         self.waypoints = PeerWaypoints(engine, given, exports, steering) if self._is_addon else None
+        self.ports = PortPlans(
+            engine, given, exports=exports, steering=steering, serving=self._serving, rank=self._usable_rank
+        )
         self._own = engine.memo("our own part in names", self._compute_local_state)
         self.plans = engine.derive_many("plans of steering names", steering, self._plans)
         self.steered = engine.derive_many("imports that plans name", self.plans, _imports_of)
@@ -191,11 +195,7 @@ class Routing:
         if rank is None or refusal:
             is_last = not self._serves_locally(ctx, imported, key) and not ranks.has(ctx, key)
             return Route(refusal or Reason.NO_GATEWAY, 0, last=is_last)
-        if imported.refusal_of_envoys and self.has_waypoint(ctx, key):
-            refusal = imported.refusal_of_envoys
-        elif self.waypoints and self.waypoints.loses_policy(ctx, imported, key):
-            refusal = Reason.OTHER_POLICIES
-        if refusal:
+        if refusal := self._refusal_by_waypoints(ctx, imported, key):
             return Route(refusal, 0, last=not self._serves_locally(ctx, imported, key))
         stays = rank in PODS_TO_REPLACE and self._is_needed(ctx, imported, key, rank, ranks)
         rank = BEST if stays else rank
@@ -204,11 +204,44 @@ class Routing:
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED and not (stays and imported.health.is_returning):
             reason = Reason.NETWORK_POLICY if rank == BLOCKED else _fault_of(imported) or reason
-        if rank != BEST and self._has_better(ctx, imported, key, rank, ranks):
-            return Route(reason, 0)
+        has_better = rank != BEST and self._has_better(ctx, imported, key, rank, ranks)
+        # Only the Pods that ztunnels can call are counted by port.
+        may_differ = (has_better or self._is_addon) and ranks is self.ranks
+        plan = ctx.get(self.ports.table, key) if may_differ else None
+        if by_ports := self._route_by_ports(plan, imported.origin.peer, reason, has_better=has_better):
+            return by_ports
         share, scale = self._share_after_draining(ctx, imported, (key, rank), ranks)
         route = Route(reason, share, scale, last=rank != BEST)
         return USUAL if route == USUAL else route
+
+    def _refusal_by_waypoints(self, ctx: Context, imported: Import, key: str) -> Reason | None:
+        """Return why a peer would refuse our waypoint, or why its calls would skip a policy; or None."""
+        if imported.refusal_of_envoys and self.has_waypoint(ctx, key):
+            return imported.refusal_of_envoys
+        loses_policy = self.waypoints and self.waypoints.loses_policy(ctx, imported, key)
+        return Reason.OTHER_POLICIES if loses_policy else None
+
+    def _usable_rank(self, ctx: Context, imported: Import, key: str) -> int | None:
+        """Return a peer's health rank, or None if it can get no calls of the hostname *key* at all."""
+        if imported.is_closed(key) or imported.lacks_route(key) or imported.refusal:
+            return None
+        if self._refusal_by_waypoints(ctx, imported, key) or not self._ready_endpoints(ctx, imported):
+            return None
+        return rank_of(self.ranks.judged(ctx, imported))
+
+    def _route_by_ports(
+        self, plan: PortPlan | None, link: str, reason: Reason, *, has_better: bool
+    ) -> Route | None:
+        """Return a peer's route if a healthier cluster or one with more ports takes its calls, or None."""
+        if has_better and (plan is None or link not in plan.needed):
+            return Route(reason, 0)
+        if plan is None:
+            return None
+        if not self._is_addon:
+            return Route(reason, last=True, only_ports=tuple(sorted(plan.needed[link])))
+        if link in plan.replaced and not plan.spares_envoys:
+            return Route(Reason.STANDBY, 0, missing_ports=tuple(sorted(plan.lacking[link])))
+        return None
 
     def _is_needed(self, ctx: Context, imported: Import, key: str, rank: int, ranks: Ranks) -> bool:
         """Return whether a recovering or lossy peer gets calls, as healthier clusters have too few Pods.
@@ -263,7 +296,7 @@ class Routing:
             else partial(self.unsteered_route, ranks=ranks)
         )
         routes = [(find(ctx, imported, name.service), name) for name in names]
-        used = [(route, name) for route, name in routes if route.share]
+        used = [(route, _with_ports_of(route, name)) for route, name in routes if route.share]
         return used[0][0] if used else USUAL, [name for _, name in used]
 
     def _has_better(self, ctx: Context, imported: Import, key: str, rank: int, ranks: Ranks) -> bool:
@@ -293,7 +326,7 @@ class Routing:
         if reduced is None:
             return share, 1
         info = self._local_service(ctx, imported.service.resource_name, place[0])
-        local = 0 if info is None else self._exports.count_endpoints(ctx, info.key)
+        local = 0 if info is None or self.is_replaced(ctx, info, place[0]) else self._exports.count_endpoints(ctx, info.key)
         if share < WHOLE:
             total, taken = ctx.get(ranks.capacity, place), ctx.get(ranks.taken, place)
             untouched = local + (0 if total is None else total.amount - reduced.amount)
@@ -319,8 +352,7 @@ class Routing:
                 steering = Steering(steering.failover)
             if not policy.binds_us or steering == Steering():
                 return {}
-            ports = frozenset(port.service_port for port in info.service.ports)
-            ready = self._exports.count_endpoints(ctx, info.key)
+            ports, ready = self._exports.served_ports(ctx, info), self._exports.count_endpoints(ctx, info.key)
             candidates.insert(0, SteeringCandidate(self._cluster, "", ready, ports))
             if not steering.failover and self._mixed.stays_here_unless_steered(ctx, key):
                 steering = Steering((self._cluster,), steering.weights, steering.min_ready)
@@ -340,12 +372,12 @@ class Routing:
                 continue
             usual = self.unsteered_route(ctx, imported, key)
             ready = self._ready_endpoints(ctx, imported)
-            if usual.is_called and ready:
+            if usual.is_called and ready and not usual.only_ports:
                 yield SteeringCandidate(
                     cluster=imported.origin.cluster,
                     peer=imported.origin.peer,
                     ready=ready,
-                    ports=ports.intersection(port.number for port in imported.service.ports),
+                    ports=ports & imported.service.served_ports,
                     near=imported.is_direct or not prefers_network,
                     distance=self._distance(ctx, name, imported) if self._distance else 0,
                     behind_gateway=not imported.is_direct,
@@ -359,7 +391,10 @@ class Routing:
             return count_healthy(imported.service.capacity)
         key = imported.origin.peer, imported.service.resource_name
         arrived = ctx.get(self._global_services.flat_endpoints, key)
-        return 0 if arrived is None else arrived.amount
+        if arrived is None:
+            return 0
+        service = imported.service
+        return min(arrived.amount, count_healthy(service.capacity)) if service.port_sets else arrived.amount
 
     def _check(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
         """Return a problem if steering has no effect, because the Service is node-local or has a waypoint."""
@@ -376,6 +411,23 @@ class Routing:
     def _compute_local_state(self, ctx: Context, place: tuple[str, str]) -> Reason:
         """Compute the result of `local_state` for a pair of service and hostname."""
         info = self._local_service(ctx, *place)
+        is_replaced = info is not None and self.is_replaced(ctx, info, place[1])
+        return Reason.NO_ENDPOINTS if is_replaced else self._state_of(ctx, info, place)
+
+    def is_replaced(self, ctx: Context, info: ServiceInfo, key: str) -> bool:
+        """Return whether our ready Pods do not count for a hostname, as a peer serves a port that they lack."""
+        if not self._is_addon or not self._exports.has_uneven_pods(ctx, info):
+            return False
+        plan = ctx.get(self.ports.table, key)
+        return plan is not None and "" in plan.replaced
+
+    def _serving(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
+        """Return the local service behind a hostname, if it could take the calls of some port."""
+        info = self._local_service(ctx, service, key)
+        return info if self._state_of(ctx, info, (service, key)) is Reason.SERVING else None
+
+    def _state_of(self, ctx: Context, info: ServiceInfo | None, place: tuple[str, str]) -> Reason:
+        """Return the state of the local service *info*, whichever ports its endpoints have."""
         if info is None:
             return Reason.NO_ENDPOINTS
         if self._exports.is_waypoint_down(ctx, info):
@@ -393,6 +445,17 @@ class Routing:
         if scoped is None or scoped.definition is None:
             return None
         return scoped.info if key.partition("/")[2] in {scoped.definition.host, *scoped.aliases} else None
+
+
+def without_ports(name: ServicePorts, ports: Container[int]) -> ServicePorts:
+    return ServicePorts(name.service, tuple(port for port in name.ports if port.service_port not in ports))
+
+
+def _with_ports_of(route: Route, name: ServicePorts) -> ServicePorts:
+    """Return a hostname with the ports whose calls take this *route*."""
+    if not route.only_ports:
+        return name
+    return without_ports(name, {port.service_port for port in name.ports}.difference(route.only_ports))
 
 
 def _to_routed_pods(imported: Import, key: str, route: Route) -> Route:

@@ -31,6 +31,8 @@ from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record, shared
 from peerd.model.routing import USUAL, WHOLE, Route
 
+_NO_PORTS = frozenset[int]()
+
 
 class _FlatService(Record, frozen=True):
     """The parts of an import that its endpoints need. Other changes do not derive the endpoints again."""
@@ -40,6 +42,7 @@ class _FlatService(Record, frozen=True):
     trust_domain: str
     claimant: Claimant
     names: tuple[ServicePorts, ...]  # the local Services whose calls go to the endpoints now
+    required: tuple[frozenset[int], ...]  # for each of the `names`, the ports that an endpoint must have
     route: Route
     locality: Locality  # of the Gateway
     narrow: dict[str, tuple[str, str]] | None  # the keys of its narrow names, as `narrow_keys` returns them
@@ -114,10 +117,24 @@ class FlatEndpoints:
             trust_domain=origin.trust_domain,
             claimant=shared(Claimant(AddressProof.IN_USE, created, origin.peer, origin.cluster)),
             names=tuple(names),
+            required=tuple(self._required_ports(ctx, imported, name) for name in names),
             route=shared(route),
             locality=origin.locality,
             narrow=narrow_keys(imported) or None,
         )
+
+    def _required_ports(self, ctx: Context, imported: Import, name: ServicePorts) -> frozenset[int]:
+        """Return the ports without which a Pod gets no calls of a hostname, because istiod cannot choose.
+
+        ztunnels choose by port only for an ordinary name with a named target port. A peer's weight is divided
+        among the same Pods for all ports.
+        """
+        if not self._is_addon or not imported.service.port_sets:
+            return _NO_PORTS
+        is_ordinary = ctx.get(self._global_services.local_ports, name.service) is not None
+        chooses = is_ordinary and not ctx.same(self._routing.steered)
+        ports = (port.service_port for port in name.ports if port.target_port or not chooses)
+        return imported.service.main_ports.intersection(ports)
 
     def _claimed_endpoint(
         self, ctx: Context, key: tuple[str, str], workload: Workload
@@ -141,7 +158,12 @@ class FlatEndpoints:
         ]
         # An endpoint that gets no calls stays, but serves no Service (see `remote_workloads`).
         used = [(each, entry) for each, entry in served if each.names and _is_used(workload, each.route)]
-        services = [_with_targets(name, entry) for service, entry in used for name in service.names]
+        services = [
+            _with_targets(name, entry)
+            for service, entry in used
+            for name, required in zip(service.names, service.required, strict=True)
+            if entry.ports and (not required or required <= {port.service_port for port in entry.ports})
+        ]
         first = (used or served)[0][0]
         count = first.route.weight(workload.weight)
         capacity = None if workload.capacity is None and count == 1 else count

@@ -38,13 +38,17 @@ def hop_candidates(
     """
     order = () if policy is None else policy.steering.failover
     candidates = (
-        [HopCandidate(BEST, waits=True, position=-1, target=OWN_CLUSTER, ports=_ports(own))] if own else []
+        [HopCandidate(BEST, waits=True, position=-1, target=OWN_CLUSTER, ports=own.served_ports)]
+        if own
+        else []
     )
     for to, weight in peers:
         link, cluster, rank = to.origin.peer, to.origin.cluster, rank_of(to)
         position = order.index(cluster) if cluster in order else len(order)
         if rank is not None:
-            candidates.append(HopCandidate(rank, not weight, position, link, _ports(to.service), cluster))
+            candidates.append(
+                HopCandidate(rank, not weight, position, link, to.service.served_ports, cluster)
+            )
     return sorted(candidates)
 
 
@@ -77,8 +81,3 @@ def _attempts(first: HopCandidate, others: Sequence[HopCandidate]) -> tuple[str,
     equal = [to for to in others if to.rank <= first.rank]
     worse = [to for to in others if first.rank < to.rank < FAILING]
     return tuple(to.target for to in (first, *equal[:_OTHERS], first, *worse[:1]))
-
-
-def _ports(service: FederatedService) -> frozenset[int]:
-    """Return the port numbers of a service."""
-    return frozenset(port.number for port in service.ports)

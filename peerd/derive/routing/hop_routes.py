@@ -17,6 +17,7 @@ from peerd.derive.routing.hop_attempts import HopCandidate, hop_candidates, weig
 from peerd.derive.routing.ranks import stand_in_key
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import Weights
+from peerd.derive.workloads.endpoints import ports_in
 from peerd.model.address import LoadBalancing, Locality, Scope, Service, Workload
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute, is_hop
@@ -80,7 +81,10 @@ class HopRoutes:
         routes = {}
         for port in service.ports:
             if serving := [each for each in candidates if port.service_port in each.ports]:
-                routes[f"{name.host}:{port.service_port}"] = _route(serving, endpoints, depth)
+                with_port = [
+                    to for to in endpoints if called != key or port.service_port in ports_in(to, key)
+                ]
+                routes[f"{name.host}:{port.service_port}"] = _route(serving, with_port, depth)
         return routes
 
     def _peers(self, ctx: Context, key: str, called: str) -> Iterator[tuple[Import, bool]]:

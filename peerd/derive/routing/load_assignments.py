@@ -94,7 +94,8 @@ class LoadAssignments:
             weights = ctx.same(local_weights)
             return self._assign(ctx, key, replace(name, local_weights=weights) if weights else name)
 
-        return engine.derive("deliveries", self.facts, assign, joined=(self._routes, local_weights))
+        joined = self._routes, local_weights, self._tables.routing.ports.table
+        return engine.derive("deliveries", self.facts, assign, joined=joined)
 
     def _assign(self, ctx: Context, key: str, name: NameFacts) -> LoadAssignment:
         """Collect what each peer offers for a hostname, and return the endpoints and weights that result."""
@@ -107,6 +108,7 @@ class LoadAssignments:
         for workload in ctx.find(self._endpoints, key):
             endpoints[workload.cluster_id].append(workload)
         peers, by_waypoint = [], name.has_waypoint and not name.override_routes
+        plan = ctx.same(tables.routing.ports.table)
         for to in names.imports_of(ctx, key):
             origin, gap = to.origin, None
             route = if_healthy = routes.get(origin.peer, USUAL)
@@ -123,7 +125,10 @@ class LoadAssignments:
                 uses_hop = ctx.get(tables.hop.in_use, origin.peer) is not None
             pods = tuple(endpoints[origin.cluster])
             family = self.families.missing_at(ctx, origin.peer)
-            peers.append(PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop, family))
+            facts = PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop, family)
+            if plan and (lacking := plan.lacking.get(origin.peer)):
+                facts = replace(facts, lacking_ports=lacking, is_replaced=origin.peer in plan.replaced)
+            peers.append(facts)
         return assign_load(name, peers)
 
     def _name_facts(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:
@@ -142,6 +147,7 @@ class LoadAssignments:
         config, policy = given.mesh.of(ctx).config, ctx.same(tables.steering.table)
         request = request if serves else None
         merged = request.service if request else own  # the Service whose Pods istiod merges with the peers
+        is_replaced = merged is not None and tables.routing.is_replaced(ctx, merged, key)
         attached = tuple(names.traffic.of(ctx, merged, name.host)) if merged else ()
         traffic = tuple(dict.fromkeys(attached + names.traffic.of_ingresses(ctx, name.host))) if own else ()
         localities = [(str(rule), to) for rule in traffic for to in rule.areas]
@@ -153,8 +159,8 @@ class LoadAssignments:
         definition = scoped and scoped.definition
         override = ctx.get(given.inputs.port_override, ONLY)
         ports = [port.number for port in definition.ports] if definition else []
-        if request and name.common_ports:
-            ports = [port for port in ports if port in name.common_ports]  # its ServiceEntry has no others
+        if scoped and tables.exports.has_uneven_pods(ctx, scoped.info):
+            ports = [port for port in ports if port in tables.exports.served_ports(ctx, scoped.info)]
         identities = self._local_identities(ctx, service)
         in_local_mirror = bool(
             request and request.moves_ztunnels and identities and not ctx.same(self._local_gateway.obstacles)
@@ -169,7 +175,8 @@ class LoadAssignments:
             service=service,
             is_ordinary=info is not None,
             serves_locally=serves,
-            local_endpoints=tables.exports.endpoints(ctx, merged.key) if merged else (),
+            local_endpoints=tables.exports.endpoints(ctx, merged.key) if merged and not is_replaced else (),
+            has_replaced_pods=is_replaced,
             ports=shared(tuple(ports)),
             has_waypoint=tables.routing.has_waypoint(ctx, key),
             target=ctx.same(self._targets),

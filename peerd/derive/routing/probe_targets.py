@@ -75,7 +75,10 @@ class ProbeTargets:
         is_shared = ctx.same(self._taken_over) is not None or ctx.get(self._shared, imported.key) is not None
         if imported.is_direct:
             return shared(ProbedService(is_shared))
-        ports = tuple(port.number for port in service.open_ports() if port.protocol == "TCP")
+        served = service.served_ports
+        ports = tuple(
+            to.number for to in service.open_ports() if to.protocol == "TCP" and to.number in served
+        )
         hosts = service.open_hosts()
         if (
             not ports
@@ -97,6 +100,10 @@ class ProbeTargets:
         is_ready = workload.status is WorkloadStatus.HEALTHY and bool(workload.addresses)
         received = ctx.same(self._received)
         if received is None or not is_ready or workload.tunnel_protocol is not TunnelProtocol.HBONE:
+            return None
+        if not all(entry.ports for entry in received.services):  # it gets no calls of these services
+            received = replace(received, services=tuple(entry for entry in received.services if entry.ports))
+        if not received.services:
             return None
         # Probes dial the first address, which must be of this cluster's IP family.
         return replace(received, addresses=workload.addresses) if len(workload.addresses) > 1 else received

@@ -5,7 +5,7 @@ Endpoints on our own network are in flat_endpoints.py.
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
+from functools import lru_cache, partial
 
 import xxhash
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.problems import keyed
-from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.decision import Routing, without_ports
 from peerd.derive.routing.ranks import without_stand_in
 from peerd.derive.routing.waypoint_failover import StandIns
 from peerd.limits import PLACES
@@ -32,7 +32,7 @@ from peerd.model.address import (
     ip_text,
 )
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Capacity, FederatedPort, NetworkGateway
+from peerd.model.federation import Capacity, FederatedPort, NetworkGateway, PortSet
 from peerd.model.hop import HOP_PORT, HopAddress
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
@@ -90,19 +90,24 @@ def remote_workloads(
     own_network: str,
     route: Route = USUAL,
     hop: NamespacedHostname | None = None,
+    port_set: PortSet | None = None,
 ) -> dict[str, Workload]:
     """Return the Workloads of an import by uid: one for each combination of network, locality and gateway.
 
     *services* are this cluster's Services that lead to the import. They list only ports that the peer has.
     Without a gateway there is no Workload. For a peer on *own_network*, the cluster name is added to the
     network name, because ztunnel uses gateways only for other networks. A *hop* replaces the gateways.
+    With a *port_set* of the import, the Workloads stand only for its endpoints.
 
     A Workload that gets no calls stays, but serves no Service. If it were removed, a ztunnel that reconnects
     after our restart would keep the old one until the peer has synced, which a dead peer never does (D13).
     """
     by_address = {gateway.address: gateway for gateway in gateways}
+    suffix = (
+        "" if port_set is None or port_set is imported.service.port_sets[0] else str(sorted(port_set.ports))
+    )
     workloads: dict[str, Workload] = {}
-    for capacity, weight, before in weighted_localities(imported.service.capacity, route):
+    for capacity, weight, before in weighted_localities((port_set or imported.service).capacity, route):
         entrances = [gateway for gateway in by_address.values() if gateway.network == capacity.network]
         if not capacity.healthy or not entrances:
             continue
@@ -112,7 +117,7 @@ def remote_workloads(
         used = healthiest(entrances)
         shares = dict(zip(used, split(weight, len(used), before), strict=True))
         for gateway in entrances:
-            uid = remote_uid(imported, _text(capacity.network, locality, gateway.address))
+            uid = remote_uid(imported, _text(capacity.network, locality, gateway.address) + suffix)
             workloads[uid] = Workload(
                 uid=uid,
                 name=uid,
@@ -251,7 +256,14 @@ class RemoteEndpoints:
         gateways = [to for network in sorted(networks) for to in self._gateways.for_calls(ctx, link, network)]
         services = shared(tuple(names))
         hop = None if self._has_mirrors and imported.origin.flat else self._hop.host(ctx, link)
-        return remote_workloads(imported, gateways, services, own_network=own, route=route, hop=hop)
+        build = partial(remote_workloads, imported, gateways, own_network=own, route=route, hop=hop)
+        if self._has_mirrors or not imported.service.port_sets:
+            return build(services)
+        workloads, declared = dict[str, Workload](), imported.service.declared_ports
+        for each in imported.service.port_sets:
+            served = (without_ports(name, declared - each.ports) for name in names)
+            workloads |= build(tuple(name for name in served if name.ports), port_set=each)
+        return workloads
 
     def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:
         """Return the problems of a link whose endpoints cannot be used: a network lacks a name or gateway."""

@@ -112,7 +112,7 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
         is_mirrored=is_mirrored,
         pods=pods,
         may_overlap=not (name.is_ordinary and name.local_endpoints) and (bool(pods) or only_stands_by),
-        ztunnel=_unusable_ports(name, to, facts.route),
+        ztunnel=_unusable_ports(name, facts),
         envoy=EnvoyAssignment(
             is_eligible=admits_envoys and not would_disable_mtls and (is_usable or not name.is_ordinary),
             sidecar_pods=tuple(pod for pod in endpoints if pod.sidecar) if name.is_ordinary else (),
@@ -133,21 +133,25 @@ def _in_family_of_service(name: NameFacts, pods: tuple[Workload, ...]) -> tuple[
     return tuple(pod for pod in pods if size in map(len, pod.addresses)) if size else pods
 
 
-def _unusable_ports(name: NameFacts, to: Import, route: Route) -> ZtunnelAssignment:
-    """Return the ports of the local Service that keep ztunnels from a peer: it lacks them, or closes them.
+def _unusable_ports(name: NameFacts, facts: PeerServiceFacts) -> ZtunnelAssignment:
+    """Return the ports that keep ztunnels from a peer: it does not serve them, or closes them.
 
-    istiod gives Envoys the endpoints of each port, but for ztunnels a peer has all ports of the Service.
-    Behind a local waypoint, no ztunnel chooses an endpoint, so the result is empty. Nobody may call a missing
-    port yet, so it does not overrule steering.
+    istiod gives Envoys the endpoints of each port of a Service, but for ztunnels a peer has all ports.
+    Behind a local waypoint, no ztunnel chooses an endpoint, so nothing keeps them away. Nobody may call a
+    port yet that the peer's Service lacks, so that does not overrule steering.
     """
-    theirs = {port.number for port in to.service.ports}
-    ports = () if name.has_waypoint else name.ports
-    missing = tuple(port for port in ports if port not in theirs)
-    is_steered = name.is_steered and route.is_called
+    to = facts.imported
+    if name.has_waypoint:
+        return ZtunnelAssignment(failing_ports=() if name.is_ordinary else tuple(sorted(facts.lacking_ports)))
+    missing = set(name.ports) - to.service.served_ports
+    lacking = missing | facts.lacking_ports.difference(to.closed_ports)
+    if name.is_steered and facts.route.is_called:
+        missing &= to.service.declared_ports
+    missing = lacking if missing or facts.is_replaced else set()
     return ZtunnelAssignment(
-        missing_ports=() if is_steered else missing,
-        failing_ports=missing if is_steered else (),
-        closed_ports=tuple(port for port in ports if port in to.closed_ports),
+        missing_ports=tuple(sorted(missing)),
+        failing_ports=tuple(sorted(lacking - missing)),
+        closed_ports=tuple(port for port in name.ports if port in to.closed_ports),
     )
 
 

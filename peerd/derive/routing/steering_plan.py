@@ -22,7 +22,7 @@ class SteeringCandidate(Record, frozen=True):
     cluster: str
     peer: str  # the key of the istio-remote Gateway; empty for this cluster
     ready: int
-    ports: frozenset[int]  # those ports of the name that it has
+    ports: frozenset[int]  # those ports of the name that it serves
     near: bool = True  # false if the proxies themselves prefer our network, and this is another one
     distance: int = 0  # how much farther than our own Pods it is, by the traffic distribution (mode addon)
     behind_gateway: bool = False
@@ -81,9 +81,11 @@ def plan_steering(
     called = [each for each in candidates if each.peer in parts]
     waiting = [each for each in candidates if each.peer not in parts]
     # Our Pods cannot leave the name, because ztunnel looks up their named ports there when a peer calls. A
-    # peer cannot leave if a port would lose its last endpoint.
-    ports = frozenset[int]().union(*(each.ports for each in called))
-    staying = {each.peer for each in waiting if not each.peer or each.ports - ports}
+    # port that no called cluster serves goes to those that are next in line for it.
+    staying: set[str] = {each.peer for each in waiting if not each.peer}
+    for port in {port for each in waiting for port in each.ports}.difference(*(to.ports for to in called)):
+        serving = [each for each in waiting if port in each.ports]
+        staying |= _divide_calls(_priority_groups(steering, serving), steering.min_ready)[0].keys()
     behind = [each for each in waiting if not each.near] if all(each.near for each in called) else []
     weighted = not _needs_no_weights(called, groups[0]) or bool(staying - {each.peer for each in behind})
     if not weighted:

@@ -209,7 +209,9 @@ def _can_replace(near: Import, far: Import, ports: tuple[int, ...]) -> bool:
     """
     return (
         is_usable(near)
-        and near.has_ports(port for port in far.service.ports if not ports or port.number in ports)
+        and near.usable_ports.issuperset(
+            port for port in far.service.served_ports if not ports or port in ports
+        )
         and not near.refusal_of_envoys
         and near.bridged is far.bridged
         and bool(count_healthy(near.service.sidecars) or not count_healthy(far.service.sidecars))

@@ -5,7 +5,8 @@ gets a copy that serves only this name. The copies are so heavy that the endpoin
 The endpoints stay in the name, because ztunnel looks up their named ports there when a peer calls.
 """
 
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise
 
 import msgspec
@@ -13,13 +14,14 @@ import msgspec
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.routing.steering_plan import SteeringPlan
-from peerd.derive.workloads.endpoints import by_service
+from peerd.derive.workloads.endpoints import by_service, ports_in
 from peerd.model.address import (
     HealthPolicy,
     LoadBalancing,
     Mode,
     NetworkMode,
     Service,
+    ServicePorts,
     Workload,
     WorkloadStatus,
 )
@@ -97,9 +99,8 @@ class Weights:
             self._copy(workload, key, weight)
             for each in plan.routes.values()
             if each.route.part
-            for workload, weight in split_weight(
-                _ALL_COPIES * each.route.part, endpoints.get(each.cluster, ())
-            )
+            for alike in _by_ports(endpoints.get(each.cluster, ()), key)
+            for workload, weight in split_weight(_ALL_COPIES * each.route.part, alike)
             if weight
         )
         return {copy.uid: copy for copy in copies}
@@ -120,6 +121,30 @@ class Weights:
             services=tuple(entry for entry in workload.services if entry.service == key),
             capacity=weight,
         )
+
+
+def _by_ports(workloads: Sequence[Workload], key: str) -> Iterator[Sequence[Workload]]:
+    """Yield a cluster's endpoints for each group of ports that have the same endpoints.
+
+    Each group gets the cluster's whole weight. Its endpoints list no port of another group.
+    """
+    ports = [ports_in(workload, key) for workload in workloads]
+    kinds = list(set(ports) - {frozenset()})
+    if len(kinds) < 2:
+        yield [workload for workload, own in zip(workloads, ports, strict=True) if own or not kinds]
+        return
+    groups = defaultdict(set)
+    for port in frozenset[int]().union(*kinds):
+        groups[tuple(port in kind for kind in kinds)].add(port)
+    for group in groups.values():
+        yield [_only(to, key, group) for to, own in zip(workloads, ports, strict=True) if group <= own]
+
+
+def _only(workload: Workload, key: str, ports: set[int]) -> Workload:
+    """Return *workload* under another uid, with only these *ports* of the hostname *key*."""
+    listed = (port for entry in workload.services if entry.service == key for port in entry.ports)
+    entry = ServicePorts(key, tuple(port for port in listed if port.service_port in ports))
+    return msgspec.structs.replace(workload, uid=f"{workload.uid}:{min(ports)}", services=(entry,))
 
 
 def weight_of(imported: Import, route: Route) -> int:

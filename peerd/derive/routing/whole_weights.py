@@ -76,8 +76,8 @@ def _minimum_weights(
 ) -> dict[str, int]:
     """Return the smallest weight that each mirrored peer may get, by link.
 
-    A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars compete with it, if
-    a rule must find each of its localities, or if subsets or a renewal must split its weight.
+    A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars or our replaced Pods
+    compete with it, if a rule must find each of its localities, or if subsets or a renewal split its weight.
     """
     has_sidecars = any(peer.envoy.sidecar_pods for peer in peers)
 
@@ -86,6 +86,7 @@ def _minimum_weights(
         return (
             min(total_weight(peer.pods), max_mirrored_pods(0))
             if has_sidecars
+            or name.has_replaced_pods
             or name.has_named_subsets
             or splitting_rule(name, peer)
             or (name.is_ordinary and peer.facts.imported.service.is_renewing)

@@ -77,6 +77,12 @@ def by_service(workload: Workload) -> dict[str, Workload]:
     return {entry.service: replace(workload, services=(entry,)) for entry in workload.services}
 
 
+def ports_in(workload: Workload, service: str) -> frozenset[int]:
+    """Return the ports of a service that *workload* has. *service* is the resource name."""
+    entries = (entry for entry in workload.services if entry.service == service)
+    return frozenset(port.service_port for entry in entries for port in entry.ports)
+
+
 def pod_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:
     """Return a Pod's ports in a service.
 

@@ -143,6 +143,11 @@ class AddonProblem(Area):
         "calls to {host} may fail on port {ports}, which only some clusters have",
         "give the Service the same ports in all clusters",
     )
+    PodsLackPort = Warn[str, str](
+        "calls to {host} can fail on port {ports}, because istiod also sends them to selected Pods that lack"
+        " the targetPort",
+        "give the Pods that have all ports a label of their own, or narrow the Service's selector",
+    )
     CallsStayOnNode = Error[str](
         "internalTrafficPolicy keeps calls on the caller's node, but only {clusters} has a ready Pod",
         "remove that field, or run a Pod on each node here",

@@ -213,6 +213,8 @@ def _parts(record: ImportedRecord | None) -> int:
         return 0
     names = 2 + len(record.aliases)
     places = min(len(record.capacity), PLACES.value)
+    if record.port_sets:
+        places = sum(min(len(each.capacity), PLACES.value) for each in record.port_sets)
     for_cluster_name = max(1, places) if record.cluster_name else 0
     return (places + for_cluster_name + len(record.pods)) * (10 + names * len(record.ports))
 

@@ -12,12 +12,14 @@ from peerd.limits import (
     ADMITTED_CLUSTERS,
     PEER_ALIASES,
     PEER_METADATA_CHARACTERS,
+    PORT_SETS,
     REFUSED_WAYPOINTS,
     ROUTE_PARENTS,
     TOLD_ROOTS,
     TRUSTED_DOMAINS,
     VIEW_CHARACTERS,
     VIEW_NEIGHBOURS,
+    hit,
 )
 from peerd.model.address import AppProtocol, IPFamilies, Locality
 from peerd.model.federation import (
@@ -32,6 +34,7 @@ from peerd.model.federation import (
     NamedPod,
     Neighbour,
     PeerInfo,
+    PortSet,
     Root,
     Segment,
     SharedView,
@@ -108,6 +111,10 @@ def service_payload(service: FederatedService) -> bytes:
         endpoints_digest=service.endpoints_digest,
         renewed_parts=service.renewed_parts,
         groups=encode_groups(service.groups),
+        port_sets=[
+            pb.PortSet(ports=sorted(each.ports), capacity=map(_encode_capacity, each.capacity))
+            for each in service.port_sets
+        ],
     )
     capacity = _capacity_field(message, is_routed=bool(service.protection.routed_hosts))
     capacity.extend(_encode_capacity(c, service.offered) for c in service.capacity if c.healthy)
@@ -165,6 +172,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         endpoints_digest=message.endpoints_digest,
         renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
         groups=decode_groups(message),
+        port_sets=_decode_port_sets(message, summary.ports),
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
         steering=parse_steering(summary.failover, summary.weights, summary.min_ready),
         policies=decode_digests(summary.policies),
@@ -258,7 +266,27 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
         endpoints_digest=message.endpoints_digest,
         renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
         groups=decode_groups(message),
+        port_sets=_decode_port_sets(message, known.ports),
     )
+
+
+def _decode_port_sets(
+    message: pb.FederatedService, ports: Iterable[pb.Port | FederatedPort]
+) -> tuple[PortSet, ...]:
+    """Return the sets of a service with these *ports*. Raises DecodeError if they contradict each other."""
+    if not message.port_sets:
+        return ()
+    if len(message.port_sets) > PORT_SETS.value:
+        hit(PORT_SETS)
+        return ()
+    declared = frozenset(port.number for port in ports)
+    sets = tuple(
+        PortSet(declared.intersection(each.ports), _decode_capacity(each.capacity, "port_sets", _unchanged))
+        for each in message.port_sets
+    )
+    if len({each.ports for each in sets if each.ports and each.capacity}) < len(sets):
+        raise DecodeError("port_sets has a set without a port or an endpoint, or the same ports twice")
+    return sets
 
 
 def encode_peer_info(info: PeerInfo) -> Resource:

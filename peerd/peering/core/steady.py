@@ -2,7 +2,8 @@
 
 A service is compared with its last announcement. A change is sent at once if the service is new or removed,
 or if a field other than the capacity has changed. It is also sent at once if the capacity
-rises from 0 or falls by a quarter or more, or if a group of Pods comes or goes.
+rises from 0 or falls by a quarter or more, or if a group of Pods comes or goes. The Pods with the same ports
+count like a service of their own.
 
 Any other change waits until the capacity has been stable for 5 s. The wait ends at the latest 30 s after the
 first delayed change.
@@ -102,6 +103,10 @@ class SteadyExports:
             for before, after in (
                 (announced.capacity, service.capacity),
                 (announced.sidecars, service.sidecars),
+                *(
+                    (a.capacity, b.capacity)
+                    for a, b in zip(announced.port_sets, service.port_sets, strict=True)
+                ),
             )
             if before != after
         )
@@ -115,6 +120,6 @@ def _without_capacity(service: FederatedService) -> tuple[object, ...]:
     others = (
         getattr(service, field)
         for field in FederatedService.__struct_fields__
-        if field not in {"capacity", "sidecars", "groups"}
+        if field not in {"capacity", "sidecars", "groups", "port_sets"}
     )
-    return service.groups.keys, groups, *others
+    return service.groups.keys, groups, [each.ports for each in service.port_sets], *others

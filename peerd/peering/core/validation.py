@@ -267,12 +267,9 @@ def _pod_error(service: FederatedService) -> str:
 def _number_error(service: FederatedService) -> str:
     if len({(p.number, p.protocol) for p in service.ports}) != len(service.ports):
         return "a port is named twice"
-    return next(
-        filter(
-            None, (_capacity_error(capacity.healthy) for capacity in (*service.capacity, *service.sidecars))
-        ),
-        "",
-    )
+    by_ports = (capacity for each in service.port_sets for capacity in each.capacity)
+    counts = (capacity.healthy for capacity in (*service.capacity, *service.sidecars, *by_ports))
+    return next(filter(None, map(_capacity_error, counts)), "")
 
 
 def _capacity_error(capacity: int) -> str:

@@ -17,7 +17,7 @@ GLOBAL: Scope
 SEGMENT: Scope
 
 class FederatedService(_message.Message):
-    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts", "routed_capacity", "groups")
+    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts", "routed_capacity", "groups", "port_sets")
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     CAPACITY_FIELD_NUMBER: _ClassVar[int]
     SIDECARS_FIELD_NUMBER: _ClassVar[int]
@@ -25,6 +25,7 @@ class FederatedService(_message.Message):
     RENEWED_PARTS_FIELD_NUMBER: _ClassVar[int]
     ROUTED_CAPACITY_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
+    PORT_SETS_FIELD_NUMBER: _ClassVar[int]
     summary: Summary
     capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
     sidecars: _containers.RepeatedCompositeFieldContainer[Capacity]
@@ -32,7 +33,16 @@ class FederatedService(_message.Message):
     renewed_parts: int
     routed_capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
     groups: PodGroups
-    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ..., routed_capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., groups: _Optional[_Union[PodGroups, _Mapping]] = ...) -> None: ...
+    port_sets: _containers.RepeatedCompositeFieldContainer[PortSet]
+    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ..., routed_capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., groups: _Optional[_Union[PodGroups, _Mapping]] = ..., port_sets: _Optional[_Iterable[_Union[PortSet, _Mapping]]] = ...) -> None: ...
+
+class PortSet(_message.Message):
+    __slots__ = ("ports", "capacity")
+    PORTS_FIELD_NUMBER: _ClassVar[int]
+    CAPACITY_FIELD_NUMBER: _ClassVar[int]
+    ports: _containers.RepeatedScalarFieldContainer[int]
+    capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
+    def __init__(self, ports: _Optional[_Iterable[int]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ...) -> None: ...
 
 class PodGroups(_message.Message):
     __slots__ = ("keys", "groups")

@@ -1,0 +1,103 @@
+"""Counts the ready endpoints of local services, by the ports that they have.
+
+Kubernetes lists a Pod only for the ports whose named `targetPort` it has. So a selector may match workers
+that serve some ports, or none. A changed Pod only updates sums, and no other Pod is read again (decision D3).
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.services import ServiceInfo
+from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, takes_names
+from peerd.model.address import Locality, Port, Workload, WorkloadStatus
+from peerd.model.federation import Capacity, PortSet, merge_capacities
+from peerd.model.record import shared
+
+# Service, network, locality, whether these endpoints accept calls from a gateway themselves, and their ports.
+CapacityKey = tuple[str, str, Locality, bool, tuple[Port, ...]]
+
+_NOWHERE = Locality()
+
+
+def capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[CapacityKey, int]]:
+    """Return the capacity that a workload adds to its services: 0 unless it is healthy (D27)."""
+    network, locality = workload.network, workload.locality or _NOWHERE
+    amount = workload.weight if workload.status is WorkloadStatus.HEALTHY else 0
+    ztunnel = has_ztunnel(workload)
+    return [
+        ((entry.service, network, locality, ztunnel or takes_names(workload, entry), entry.ports), amount)
+        for entry in workload.services
+        if entry.ports  # otherwise it lacks all named target ports, and takes no call
+    ]
+
+
+class ReadyEndpoints:
+    """Answers for each local service, by its resource name.
+
+    A service's *main* endpoints count wherever one number must stand for all ports. Among the ready endpoints
+    that have the first served port, they are those with the most ports.
+    """
+
+    def __init__(
+        self, engine: Engine, workloads: Sequence[Collection[str, Workload]], endpoints: Endpoints
+    ) -> None:
+        self._publishing = endpoints.global_services.publishing
+        self._services = endpoints.hostnames.table
+        sums = engine.aggregate("capacity sums", workloads, capacity_of)
+        ready = engine.derive("capacity", sums, self._port_set)
+        # Key: the service, and whether the endpoints accept calls from a gateway.
+        self._ready = engine.index("capacity of services", ready, lambda key, _ready: (key[::3],))
+        ports = engine.derive("ports of ready endpoints", ready, lambda _ctx, _key, each: each.ports)
+        self._ports = engine.index("ports of ready endpoints by service", ports, lambda key, _ports: key[:1])
+
+    def usable(self, ctx: Context, key: CapacityKey, total: Total) -> Capacity | None:
+        """Endpoints that are not ready count only for a service that publishes them."""
+        amount = total.amount
+        if total.records > amount and ctx.get(self._publishing, key[0]) is not None:
+            amount = total.records
+        return Capacity(key[1], key[2], amount) if amount else None
+
+    def _port_set(self, ctx: Context, key: CapacityKey, total: Total) -> PortSet | None:
+        capacity = self.usable(ctx, key, total)
+        ports = shared(frozenset(port.service_port for port in key[4]))
+        return None if capacity is None else PortSet(ports, (capacity,))
+
+    def takes_gateways(self, ctx: Context, service: str) -> bool:
+        """Return whether a ready endpoint accepts calls from a gateway itself."""
+        return bool(ctx.find(self._ready, (service, True)))
+
+    def sets(self, ctx: Context, service: str, *, only_direct: bool = False) -> tuple[PortSet, ...]:
+        """Return the ready endpoints by their ports, the main ones first.
+
+        With *only_direct*, those that accept no calls from a gateway are left out.
+        """
+        found = ctx.find(self._ready, (service, True))
+        if not only_direct:
+            found += ctx.find(self._ready, (service, False))
+        if len(found) < 2:
+            return found
+        by_ports = defaultdict[frozenset[int], list[Capacity]](list)
+        for each in found:
+            by_ports[each.ports] += each.capacity
+        order = self._main_first(ctx, service, set(by_ports))
+        return tuple(PortSet(ports, merge_capacities(by_ports[ports])) for ports in order)
+
+    def ports(self, ctx: Context, service: str) -> list[frozenset[int]]:
+        """Return only the ports of the `sets`. The reader does not run again for each Pod."""
+        return self._main_first(ctx, service, set(ctx.find(self._ports, service)))
+
+    def are_uneven(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether a ready endpoint lacks one of the service's ports."""
+        declared = {port.service_port for port in info.service.ports}
+        return len(declared) > 1 and any(not declared <= ports for ports in self.ports(ctx, info.key))
+
+    def _main_first(self, ctx: Context, service: str, kinds: set[frozenset[int]]) -> list[frozenset[int]]:
+        if len(kinds) < 2:
+            return list(kinds)
+        info, served = ctx.get(self._services, service), frozenset[int]().union(*kinds)
+        declared = [port.service_port for port in info.service.ports] if info else []
+        order = [port for port in (*declared, *sorted(served)) if port in served]
+        return sorted(
+            kinds, key=lambda has: (order[0] not in has, -len(has), [to not in has for to in order])
+        )
