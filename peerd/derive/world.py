@@ -293,6 +293,10 @@ class World:
         services = engine.union(
             "all services", tables.stand_ins.services, names.local_wire, tables.for_machines, names.wire
         )
+        if given.settings.mode.serves_ztunnels:
+            services = engine.union(
+                "services by port", tables.routing.ports.services(engine, services), services
+            )
         gateways = engine.union("all gateway workloads", flat.gateways, given.endpoints.outside.gateways)
         workloads = (*given.workloads, tables.remote.wire, flat.wire)
         self._weights = weights = Weights(
