@@ -33,20 +33,25 @@ class Callers:
         for name, record in records.items():
             self._records[record.namespace][name] = record
 
-    def of_pods(self, draft, host):
+    def of_pods(self, draft, host, port=80):
         """Each zone makes equally many calls."""
-        if "waypoint" in draft.services[EAST]:
-            return self._by_cluster(host, self._of_envoy(draft, host, {}), envoy=True)
-        return self._by_cluster(host, self.of_ztunnels(draft, host), envoy=False)
+        is_envoy = "waypoint" in draft.services[EAST]
+        return self._by_cluster(host, self.addresses(draft, host, port), envoy=is_envoy, port=port)
 
-    def of_ztunnels(self, draft, host):
+    def addresses(self, draft, host, port):
+        """Return the weight of each address among which our waypoint chooses, or else a ztunnel."""
+        if "waypoint" in draft.services[EAST]:
+            return self._of_envoy(draft, host, {}, port)
+        return self.of_ztunnels(draft, host, port)
+
+    def of_ztunnels(self, draft, host, port=80):
         """Return the fraction of each address, added up over the zones."""
         ztunnel = Ztunnel([*self._records[draft.name].values(), *self._records[SYSTEM].values()])
         weights = Counter()
         for zone in self._mesh.zones:
             client = Client(EAST.network, cluster=EAST.name, locality=Locality(EAST.region, zone))
             try:
-                weights.update(ztunnel.dialled(client, host, 80))
+                weights.update(ztunnel.dialled(client, host, port))
             except RefusedError:
                 return {}
         return weights
@@ -63,20 +68,20 @@ class Callers:
         host = situation.draft.host("app")
         return self._by_cluster(host, self._of_envoy(situation.draft, host, situation.subset), envoy=True)
 
-    def _of_envoy(self, draft, host, subset):
+    def _of_envoy(self, draft, host, subset, port=80):
         records = self._records[draft.name]
         return self._envoys.preferred(
-            records, records[f"{draft.name}/{host}"], 80, Locality(EAST.region, "a"), subset
+            records, records[f"{draft.name}/{host}"], port, Locality(EAST.region, "a"), subset
         )
 
-    def _by_cluster(self, host, weights, *, envoy):
+    def _by_cluster(self, host, weights, *, envoy, port=80):
         shares = Counter()
         for address, weight in weights.items():
             ip, part = address.partition(":")[0], 100 * Fraction(weight) / sum(weights.values())
             if ip not in HOP_IPS:
                 shares[self._sites[ip.split(".")[1] if ip.startswith("10.") else ip[-1]]] += part
                 continue
-            orders = choices(self._mesh.east, host, envoy=envoy)
+            orders = choices(self._mesh.east, host, port=port, envoy=envoy)
             for order, chosen in orders.items():
                 shares[order.split()[0]] += part * chosen / sum(orders.values())
         return {cluster: float(share) for cluster, share in shares.items()}
@@ -98,7 +103,7 @@ class RealCallers(Callers):
             self._answers[Question(combination.host, 80, request.subset, request.caller)].groups
         )
 
-    def _of_envoy(self, _draft, host, subset):
-        question = Question(host, 80, "some", INGRESS) if subset else Question(host, 80, "", WAYPOINT)
+    def _of_envoy(self, _draft, host, subset, port=80):
+        question = Question(host, port, "some", INGRESS) if subset else Question(host, port, "", WAYPOINT)
         paths = used(self._answers[question].paths, question.caller)
         return {to.address: to.weight for to in paths if to.priority == min(path.priority for path in paths)}

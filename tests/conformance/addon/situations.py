@@ -9,11 +9,13 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror import PortOverride
 from peerd.model.routing import Health, Probed, ProbedAddress
 from tests.support.builders.drafts import BY_RULE, EAST, Draft, Site
-from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
+from tests.support.builders.kube_objects import GLOBAL, HTTP, SYSTEM, kube_object
 from tests.support.rigs.drafted import Drafted
 from tests.support.rigs.routing import notes
 
 SERVICES = 20
+METRICS = {"name": "http-metrics", "port": 9090, "targetPort": "metrics"}
+ADDED = {"name": "http-new", "port": 9000, "targetPort": 9000}
 _DISTRIBUTIONS = "", "", "", "Any", "Any", "PreferClose", "PreferClose", "PreferNetwork", "PreferRegion"
 
 
@@ -30,6 +32,7 @@ class RandomMesh:
 
     def __init__(self, seed):
         self._random = random = Random(seed)
+        self._of_ports = Random(f"ports {seed}")
         flat = random.choice([0, 0, 0.5, 1])
         self.peers = [
             Site(name, number, EAST.network if random.random() < flat else name, random.choice(["us", "eu"]))
@@ -91,7 +94,29 @@ class RandomMesh:
             if behind:
                 draft.waypoint(site)
         subset = self._subset(draft, random.choice(sites)) if random.random() < 0.3 else {}
+        if not subset:
+            self._vary_ports(draft, sites)
         return Situation(draft, subset)
+
+    def _vary_ports(self, draft, sites):
+        """Let the selector also match workers, which lack port 80, or add a port in one cluster."""
+        random = self._of_ports
+        specs = {site: draft.services[site]["app"]["spec"] for site in sites}
+        if random.random() < 0.4:
+            others = random.choice([{}, {"metrics": 9090}, {"metrics": 9090}])
+            ports = [HTTP | {"targetPort": "http"}, *([METRICS] if others else [])]
+            web, worker = random.choice([({}, {}), *[({"component": "web"}, {"component": "worker"})] * 3])
+            for site in sites:
+                specs[site]["ports"] = random.choice([ports, ports, ports[::-1]])
+                for pod in draft.selected(site, "app"):
+                    pod.ports.update(others)
+                    pod.labels.update(web)
+                draft.pods(
+                    site, random.choice([0, 1, 4]), labels=worker, ports=others, zone=random.choice("abc")
+                )
+        if random.random() < 0.2:
+            spec = specs[random.choice(sites)]
+            spec["ports"] = [*spec["ports"], ADDED]
 
     def _steering(self, sites):
         random, names = self._random, [site.name for site in sites]

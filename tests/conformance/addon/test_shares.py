@@ -12,6 +12,7 @@ from peerd.derive.routing import steering_policies
 from peerd.model.routing import Health
 from peerd.model.steering import read_steering
 from peerd.publish.service_conditions import ROUTED, service_conditions
+from tests.conformance.addon.ports import PortWishes
 from tests.conformance.addon.proxies import Callers, RealCallers
 from tests.conformance.addon.situations import CLUSTER, SERVICES, RandomMesh
 from tests.conformance.addon.wanted import Wish
@@ -56,8 +57,12 @@ def faults(mesh, callers, situation):
     draft = situation.draft
     for host in hosts(draft):
         real = callers.of_pods(draft, host)
-        yield from wrong_shares(mesh, f"{draft.name}/{host}", real)
-        yield from unwanted_shares(mesh, draft, host, real)
+        ports = PortWishes(mesh, draft, host)
+        yield from ports.faults(callers)
+        if ports.status_is_of_port_80:
+            yield from wrong_shares(mesh, f"{draft.name}/{host}", real)
+        if not ports.may_move_port_80:
+            yield from unwanted_shares(mesh, draft, host, real)
     if situation.subset:
         dead = {site.name for site, health in mesh.health.items() if health is Health.FAILING}
         conditions = service_conditions(

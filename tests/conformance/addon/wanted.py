@@ -31,7 +31,7 @@ class Wish:
         self._min_ready = int(notes.get("min-ready", 0))
         self._distribution = notes.get("traffic-distribution", "Any" if is_ordinary else "PreferNetwork")
         self._asks_for_name = "solo.io/service-scope" in meta["labels"]
-        self._pods = {site: pods for site in list(draft.services) if (pods := draft.selected(site, "app"))}
+        self._pods = {site: pods for site in list(draft.services) if (pods := draft.serving(site, "app", 80))}
         self._sites = self._healthiest()
 
     def shares(self):

@@ -139,6 +139,13 @@ class Draft:
         selector = self.services[site].get(service, {}).get("spec", {}).get("selector")
         return [pod for pod in self.members[site] if selector and selector.items() <= pod.labels.items()]
 
+    def serving(self, site, service, port):
+        """Return the ready Pods that Kubernetes lists for one port of a Service."""
+        ports = self.services[site].get(service, {}).get("spec", {}).get("ports", ())
+        targets = [each.get("targetPort", port) for each in ports if each["port"] == port]
+        pods = (pod for pod in self.selected(site, service) if pod.ready)
+        return [pod for pod in pods if any(isinstance(to, int) or to in pod.ports for to in targets)]
+
     def trees(self, site):
         """Return all objects of a cluster, with the EndpointSlices that Kubernetes would make."""
         trees = [

@@ -51,9 +51,9 @@ def seen_by_istiod():
     return [{"apiVersion": "v1", "kind": "Service", **tree}, _pod(1), _pod(2)]
 
 
-def choices(cluster, host, *, envoy=False):
+def choices(cluster, host, *, port=80, envoy=False):
     """Return the weight of each sequence of attempts, such as "west north west"."""
-    route = cluster.hop_routes[f"{host}:80"]
+    route = cluster.hop_routes[f"{host}:{port}"]
     chosen = route.of_envoys if envoy and route.of_envoys is not None else route.choices
     return {_text(choice.attempts): choice.weight for choice in chosen}
 

@@ -1,0 +1,86 @@
+"""What a user wants of each port, by docs/reference/where-calls-go.md. It reads only the drafted objects."""
+
+from peerd.model.routing import Health
+from tests.support.builders.drafts import EAST
+
+
+class PortWishes:
+    """Judges the calls from east to each port of one name of the Service `app` in *draft*."""
+
+    def __init__(self, mesh, draft, host):
+        self._mesh, self._draft, self._host = mesh, draft, host
+        self._is_ordinary = host == draft.host("app")
+        services = {site: own["app"] for site, own in draft.services.items() if "app" in own}
+        self._declared = {site: {to["port"] for to in own["spec"]["ports"]} for site, own in services.items()}
+        self._served = {
+            site: served
+            for site, ports in self._declared.items()
+            if (served := {port for port in ports if draft.serving(site, "app", port)})
+        }
+        self._is_steered = any("peerd.io" in key for key in services[EAST]["metadata"].get("annotations", {}))
+        self._has_waypoint = "waypoint" in draft.services[EAST]
+        self._has_ours = self._is_ordinary or self._has_waypoint or bool(draft.selected(EAST, "app"))
+        self._ports = self._declared[EAST] if self._has_ours else set().union(*self._declared.values())
+        self._problems = mesh.east.codes(f"Service/{draft.name}/app")
+
+    @property
+    def status_is_of_port_80(self):
+        """The status has one share for all ports, so it cannot show calls that only some ports have."""
+        return all(80 in ports for ports in self._served.values()) and not self._calls_our_workers()
+
+    @property
+    def may_move_port_80(self):
+        """Whether its calls may leave a cluster that lacks another port, or go to workers with a warning."""
+        having = {frozenset(ports & self._ports) for ports in self._served.values() if 80 in ports}
+        has_workers_alone = any(80 not in ports for ports in self._served.values())
+        return len(having) > 1 or (has_workers_alone and not self._works(80)) or self._calls_our_workers()
+
+    def faults(self, callers):
+        """Yield each port whose calls fail, although a working cluster serves it."""
+        for port in sorted(filter(self._works, self._ports)):
+            failing = self._failing(callers, port)
+            if failing and not self._is_excused(port, failing):
+                yield f"{self._host}:{port} fails at {sorted(failing)}; problems={self._problems}"
+
+    def _works(self, port):
+        return any(
+            port in ports and self._mesh.health.get(site) is not Health.FAILING
+            for site, ports in self._served.items()
+        )
+
+    def _failing(self, callers, port):
+        """Return the clusters and Pods that get calls to a port that they do not serve."""
+        draft, clusters = self._draft, callers.of_pods(self._draft, self._host, port)
+        dialled = {address.partition(":")[0] for address in callers.addresses(draft, self._host, port)}
+        failing = set() if clusters else {"no endpoint"}
+        for site in self._declared:
+            serving = draft.serving(site, "app", port)
+            others = (pod for pod in draft.selected(site, "app") if pod not in serving)
+            if not serving and site.name in clusters:
+                failing.add(site.name)
+            elif any(pod.address in dialled for pod in others):
+                failing.add(f"Pods of {site.name}")
+        return failing
+
+    def _calls_our_workers(self):
+        """Whether no label tells our workers from the Pods that have port 80."""
+        web = self._draft.serving(EAST, "app", 80)
+        workers = [pod for pod in self._draft.selected(EAST, "app") if pod not in web]
+        return not self._is_ordinary and any(worker.labels == pod.labels for worker in workers for pod in web)
+
+    def _is_excused(self, port, failing):
+        """istiod cannot choose by port. The Service must then report a problem."""
+        if self._calls_our_workers() and "PodsLackPort" in self._problems:
+            failing = failing - {"Pods of east"}
+        if not failing:
+            return True
+        # A port that a cluster's Service lacks overrules neither steering, nor health, nor a drain.
+        is_well = any(
+            port in ports and self._mesh.health.get(site, Health.GOOD) is Health.GOOD
+            and self._mesh.drained.get(site) != 100
+            and all(others <= ports for others in self._served.values())
+            for site, ports in self._served.items()
+        )  # fmt: skip
+        is_new = any(port not in ports for ports in self._declared.values())
+        is_reported = {"DefinitionsDiffer", "PortNotInAllPeers"} & {*self._problems}
+        return is_new and (self._is_steered or not is_well) and bool(is_reported)
