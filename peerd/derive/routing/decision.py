@@ -326,7 +326,11 @@ class Routing:
         if reduced is None:
             return share, 1
         info = self._local_service(ctx, imported.service.resource_name, place[0])
-        local = 0 if info is None or self.is_replaced(ctx, info, place[0]) else self._exports.count_endpoints(ctx, info.key)
+        local = (
+            0
+            if info is None or self.is_replaced(ctx, info, place[0])
+            else self._exports.count_endpoints(ctx, info.key)
+        )
         if share < WHOLE:
             total, taken = ctx.get(ranks.capacity, place), ctx.get(ranks.taken, place)
             untouched = local + (0 if total is None else total.amount - reduced.amount)
@@ -415,7 +419,7 @@ class Routing:
         return Reason.NO_ENDPOINTS if is_replaced else self._state_of(ctx, info, place)
 
     def is_replaced(self, ctx: Context, info: ServiceInfo, key: str) -> bool:
-        """Return whether our ready Pods do not count for a hostname, as a peer serves a port that they lack."""
+        """Return whether our ready Pods do not count for a hostname, as a peer serves more ports."""
         if not self._is_addon or not self._exports.has_uneven_pods(ctx, info):
             return False
         plan = ctx.get(self.ports.table, key)

@@ -71,12 +71,14 @@ def _replaces(other: Offer, offer: Offer, *, is_steered: bool) -> bool:
 def plan_by_cluster(offers: Sequence[Offer], *, is_steered: bool, is_ordinary: bool) -> PortPlan:
     """Give all ports to the healthiest clusters that no other replaces."""
     kinds = {to._replace(link="") for to in offers}  # most clusters are alike
-    replaced = frozenset(to.link for to in offers if any(_replaces(by, to, is_steered=is_steered) for by in kinds))
+    replaced = frozenset(
+        to.link for to in offers if any(_replaces(by, to, is_steered=is_steered) for by in kinds)
+    )
     if len(replaced) == len(offers):
         replaced = frozenset()
     first = min((to.rank for to in offers if to.link not in replaced), default=BEST)
     called = [to for to in offers if to.link not in replaced and to.rank == first]
-    served = frozenset[int]().union(*(to.served for to in offers if to.rank <= first or to.link in replaced))
+    served = frozenset[int]().union(*(to.served for to in offers))
     return PortPlan(
         needed={to.link: to.served for to in called if replaced and first != BEST},
         lacking={to.link: served - to.served for to in offers if served - to.served},
