@@ -89,6 +89,10 @@ class Obstacles:
             routed = ctx.get(self._summaries.routed.table, str(scoped.info.object))
             if routed is None or routed.is_partial:
                 obstacles.append(self._no_endpoint(ctx, scoped))
+        elif has_ports:
+            served = self._summaries.served_ports(ctx, scoped.info)
+            idle = (port.number for port in scoped.definition.ports if port.number not in served)
+            obstacles += (ReachProblem.PortNotReady(scoped.info.where, "spec.ports", port) for port in idle)
         return tuple(sorted(obstacles, key=lambda each: _WORST_FIRST.index(each.code))) or None
 
     def _of_kinds(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:

@@ -41,6 +41,11 @@ class ReachProblem(Area):
         "give the container's port that name, or write its number as targetPort",
     )
     NotReady = Error[str]("none of its Pods is ready", "see `kubectl describe pods {options}`")
+    PortNotReady = Error[int](
+        "none of the Pods that have port {port} is ready",
+        "see why with `kubectl describe pods`; the ready Pods lack the port's targetPort",
+        "NotReady",
+    )
     MachinesNotHealthy = Error[str](
         "none of its WorkloadEntries is healthy",
         "see the condition Healthy in `kubectl describe workloadentries --namespace {namespace}`",

@@ -163,7 +163,7 @@ class ConflictProblem(Area):
 
     DefinitionsDiffer = Error[str, str, str, str](
         "Conflict: {host} has {value} in cluster {cluster} (the oldest definition), but {others}",
-        "use the same value in all clusters; the oldest one wins",
+        "use the same value in all clusters; the oldest one wins, but different ports add up",
     )
     IPFamilyConflict = Error[str, str](
         "Conflict: {host} has another IP family in cluster {cluster}, which is on this network; its Pods"
