@@ -1,5 +1,6 @@
 """Random situations for test_shares.py. A seed draws the clusters, and twenty Services in them."""
 
+import os
 from dataclasses import dataclass
 from random import Random
 
@@ -14,6 +15,7 @@ from tests.support.rigs.drafted import Drafted
 from tests.support.rigs.routing import notes
 
 SERVICES = 20
+SEEDS = range(int(os.environ.get("PEERD_TEST_SITUATIONS", "200")) // SERVICES)
 METRICS = {"name": "http-metrics", "port": 9090, "targetPort": "metrics"}
 ADDED = {"name": "http-new", "port": 9000, "targetPort": 9000}
 _DISTRIBUTIONS = "", "", "", "Any", "Any", "PreferClose", "PreferClose", "PreferNetwork", "PreferRegion"

@@ -3,23 +3,21 @@
 A real istiod confirms the model. `PEERD_TEST_SITUATIONS=2000` draws more situations than `make test` does.
 """
 
-import os
-
 import pytest
 from msgspec.structs import replace
 
+from peerd.derive.exports.summaries import Summaries
 from peerd.derive.routing import steering_policies
 from peerd.model.routing import Health
 from peerd.model.steering import read_steering
 from peerd.publish.service_conditions import ROUTED, service_conditions
 from tests.conformance.addon.ports import PortWishes
 from tests.conformance.addon.proxies import Callers, RealCallers
-from tests.conformance.addon.situations import CLUSTER, SERVICES, RandomMesh
+from tests.conformance.addon.situations import CLUSTER, SEEDS, SERVICES, RandomMesh
 from tests.conformance.addon.wanted import Wish
 from tests.support.builders.drafts import EAST
 from tests.support.rigs.bare_istiod import needs_istiod
 
-SEEDS = range(int(os.environ.get("PEERD_TEST_SITUATIONS", "200")) // SERVICES)
 CONFIRMED = range(200 // SERVICES)
 
 
@@ -108,6 +106,11 @@ def test_the_judge_notices_a_peerd_that_misreads_an_annotation(misreading, monke
 
     monkeypatch.setattr(steering_policies, "read_steering", misread)
     assert any("the user wants" in fault for seed in CONFIRMED for fault in faults_of(seed))
+
+
+def test_the_judge_notices_a_peerd_that_counts_each_pod_for_each_port(monkeypatch):
+    monkeypatch.setattr(Summaries, "_port_sets", lambda *_: ())
+    assert any(":80 fails at" in fault for seed in CONFIRMED for fault in faults_of(seed))
 
 
 @needs_istiod
