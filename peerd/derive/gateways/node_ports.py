@@ -25,11 +25,16 @@ class NodePorts:
     def addresses(self, ctx: Context, service: Service) -> list[str]:
         """Return the sorted addresses of the nodes that can carry a connection to *service*.
 
-        If no node can, return those that are most likely to. The conditions may be wrong: all nodes turn
-        NotReady when they lose the API server, but still carry connections.
+        Like a cloud's load balancer, it leaves out those that are being removed or are excluded by a label.
+        If no node remains, return those that are most likely to work. The conditions may be wrong: all nodes
+        turn NotReady when they lose the API server, but still carry connections.
         """
         nodes = list(ctx.find(self._nodes, ONLY))
-        preferences = [{node.name for node in nodes if node.ready}]
+        preferences = [
+            {node.name for node in nodes if node.ready},
+            {node.name for node in nodes if not node.is_leaving},
+            {node.name for node in nodes if not node.is_excluded},
+        ]
         if service.spec.external_traffic_policy == "Local":
             selector = service.spec.selector.items()
             candidates = ctx.find(self._pods, service.metadata.namespace) if selector else ()

@@ -17,6 +17,18 @@ from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record, shared
 
 _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
+_NO_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
+# The cluster autoscaler, Karpenter since and before 1.0, GKE and Kubernetes taint a node that goes away.
+_LEAVING = frozenset(
+    {
+        "ToBeDeletedByClusterAutoscaler",
+        "karpenter.sh/disrupted",
+        "karpenter.sh/disruption",
+        "cloud.google.com/impending-node-termination",
+        "node.cloudprovider.kubernetes.io/shutdown",
+        "node.kubernetes.io/out-of-service",
+    }
+)
 
 
 def node_locality(node: Node) -> Locality | None:
@@ -32,6 +44,8 @@ class NodeEntrance(Record, frozen=True):
     name: str
     address: str
     ready: bool
+    is_leaving: bool = False
+    is_excluded: bool = False  # from load balancers
 
 
 def node_entrance(node: Node) -> NodeEntrance | None:
@@ -45,10 +59,12 @@ def node_entrance(node: Node) -> NodeEntrance | None:
         and conditions.get("NetworkUnavailable") != "True"
         and not node.metadata.deletion_timestamp
     )
+    is_leaving = any(taint.key in _LEAVING for taint in node.spec.taints)
+    is_excluded = _NO_LOAD_BALANCERS in node.metadata.labels
     for address_type in ("ExternalIP", "InternalIP"):
         for address in node.status.addresses:
             if address.type == address_type and address.address:
-                return NodeEntrance(node.metadata.name, address.address, ready)
+                return NodeEntrance(node.metadata.name, address.address, ready, is_leaving, is_excluded)
     return None
 
 

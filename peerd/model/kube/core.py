@@ -39,9 +39,22 @@ class NodeStatus(KubeRecord, frozen=True):
     conditions: tuple[Condition, ...] = ()
 
 
-class Node(KubeObject, frozen=True):
-    """A Node. Its labels give the locality; its status is used if a gateway is reached by NodePort."""
+class Taint(KubeRecord, frozen=True):
+    """One taint of a Node."""
 
+    key: str = ""
+
+
+class NodeSpec(KubeRecord, frozen=True):
+    """The spec of a Node."""
+
+    taints: tuple[Taint, ...] = ()
+
+
+class Node(KubeObject, frozen=True):
+    """A Node. Its labels give the locality; the rest is used if a gateway is reached by NodePort."""
+
+    spec: NodeSpec = NodeSpec()
     status: NodeStatus = NodeStatus()
 
 

@@ -24,10 +24,11 @@ def listed(conditions):
     return [{"type": name, "status": status} for name, status in conditions.items()]
 
 
-def node(number, conditions=READY, **metadata):
+def node(number, conditions=READY, taint="", **metadata):
     addresses = [{"type": "InternalIP", "address": f"10.9.0.{number}"}]
+    spec = {"taints": [{"key": taint, "effect": "NoSchedule"}]} if taint else {}
     return tree(
-        "Node", f"n{number}", {}, {"addresses": addresses, "conditions": listed(conditions)}, **metadata
+        "Node", f"n{number}", spec, {"addresses": addresses, "conditions": listed(conditions)}, **metadata
     )
 
 
@@ -60,12 +61,20 @@ def nodes_of(info):
 
 
 GOING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+REMOVED, UNNEEDED = "ToBeDeletedByClusterAutoscaler", "DeletionCandidateOfClusterAutoscaler"
+EXCLUDED = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
 THREE = (node(1), node(2), node(3))
 CASES = {
     "a node that stopped reporting": ("Cluster", [node(1), node(2), node(3, LOST)], [1, 2]),
     "a node that is not ready": ("Cluster", [node(1), node(2, {"Ready": "False"})], [1]),
     "a node without a network": ("Cluster", [node(1), node(2, READY | {"NetworkUnavailable": "True"})], [1]),
     "a node that is being deleted": ("Cluster", [node(1), node(2, **GOING)], [1]),
+    "a node that the autoscaler removes": ("Cluster", [node(1), node(2, taint=REMOVED)], [1]),
+    "a node that Karpenter removes": ("Cluster", [node(1), node(2, taint="karpenter.sh/disrupted")], [1]),
+    "a node that may be removed later": ("Cluster", [node(1), node(2, taint=UNNEEDED)], [1, 2]),
+    "a node that load balancers avoid": ("Cluster", [node(1), node(2, labels=EXCLUDED)], [1]),
+    "only such a node stays": ("Cluster", [node(1, taint=REMOVED), node(2, labels=EXCLUDED)], [2]),
+    "the only ready node is being removed": ("Cluster", [node(1, LOST), node(2, taint=REMOVED)], [2]),
     "a node without conditions": ("Cluster", [node(1), node(2, {})], [1, 2]),
     "no ready node": ("Cluster", [node(1, LOST), node(2, LOST)], [1, 2]),
     "any node forwards": ("Cluster", [*THREE, pod(1)], [1, 2, 3]),
