@@ -33,6 +33,7 @@ spec:
         istio.io/dataplane-mode: none
         sidecar.istio.io/inject: 'false'
       annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state
         prometheus.io/scrape: 'true'
         prometheus.io/port: '15014'
     spec:

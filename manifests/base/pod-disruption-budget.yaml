@@ -11,6 +11,7 @@ metadata:
     app.kubernetes.io/version: 0.10.0
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: peerd

@@ -134,7 +134,11 @@ def workloads(
             settings,
         ),
         resources.DISRUPTION_BUDGET: {
-            "spec": {"maxUnavailable": 1, "selector": {"matchLabels": _selector(gateway)}}
+            "spec": {
+                "maxUnavailable": 1,
+                "unhealthyPodEvictionPolicy": "AlwaysAllow",  # or unready replicas keep their nodes
+                "selector": {"matchLabels": _selector(gateway)},
+            }
         },
     }
     if scaled:

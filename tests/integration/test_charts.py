@@ -59,6 +59,19 @@ def test_charts_are_linted_strictly():
     helm("lint", "--strict", *(str(CHARTS / name) for name in ("peerd", "peering")))
 
 
+@pytest.mark.parametrize("values", [{}, {"mode": "addon"}, {"inventories": OTHER["inventories"]}])
+def test_no_pod_of_the_chart_keeps_an_autoscaler_from_removing_its_node(values):
+    objects = template("peerd", with_values(values), namespace=SYSTEM)
+    for pod in (each["spec"]["template"] for each in objects if each["kind"] in {"Deployment", "Job"}):
+        notes = pod["metadata"].get("annotations", {})
+        allowed = notes.get("cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes", "").split(",")
+        volumes = pod["spec"].get("volumes", ())
+        on_disk = (to for to in volumes if "hostPath" in to or "medium" not in to.get("emptyDir", ["medium"]))
+        assert {volume["name"] for volume in on_disk} <= {*allowed}
+    (budget,) = (each["spec"] for each in objects if each["kind"] == "PodDisruptionBudget")
+    assert (budget["maxUnavailable"], budget["unhealthyPodEvictionPolicy"]) == (1, "AlwaysAllow")
+
+
 def test_every_value_of_the_chart_is_tried():
     assert set(OTHER) == set(leaves(PEERD))
 

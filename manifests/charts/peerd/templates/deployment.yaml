@@ -3,6 +3,7 @@
 {{- $awsSecret := and .Values.inventories (.Values.aws | default dict).existingSecret }}
 {{- $asksCa := or .Values.caAddress (not (include "peerd.standalone" .)) }}
 {{- $xdsSecret := and .Values.caAddress (include "peerd.servesZtunnels" .) (.Values.xdsSecret | default "istiod-tls") }}
+{{- $evictable := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -39,6 +40,10 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
+        {{- if not (hasKey (.Values.podAnnotations | default dict) $evictable) }}
+        # Otherwise the cluster autoscaler would keep this Pod's node, because the volume is on its disk.
+        {{ $evictable }}: state
+        {{- end }}
         {{- if not .Values.podMonitor.create }}
         prometheus.io/scrape: "true"
         prometheus.io/port: "15014"

@@ -8,6 +8,8 @@ metadata:
     {{- include "peerd.labels" . | nindent 4 }}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
+  # A replica that is not ready must not keep its node from being drained.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       {{- include "peerd.selector" . | nindent 6 }}

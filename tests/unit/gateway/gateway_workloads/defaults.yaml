@@ -296,6 +296,7 @@ metadata:
 kind: PodDisruptionBudget
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       gateway.networking.k8s.io/gateway-name: istio-eastwest

@@ -299,6 +299,7 @@ metadata:
 kind: PodDisruptionBudget
 spec:
   maxUnavailable: 0
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       gateway.networking.k8s.io/gateway-name: istio-eastwest
