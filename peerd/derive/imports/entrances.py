@@ -104,13 +104,14 @@ def find_entrances(
     *,
     home: str = "",
     beside_istiod: bool = False,
+    has_mirrors: bool = False,
     cut_off: bool = False,
 ) -> Entrances:
     """Return the addresses of the peer's gateway for an istio-remote Gateway.
 
     *info* is the peer's description. An address in *info* is used only if *usable* returns true for its host.
     *home* is our cluster id. If this replica is *cut_off* from the peer, another one may have recorded newer
-    addresses in the Gateway's status.
+    addresses in the Gateway's status. Beside an istiod, only mirrors can follow a peer's nodes.
 
     An automatic link only repeats what clusters have announced. So its addresses count only while the peer
     itself announces them, and they never have the rank of addresses that an operator wrote.
@@ -135,11 +136,14 @@ def find_entrances(
     plain = {(address.type, address.value, address.port): address for address in info.addresses}
     selected = [plain[key] for key in select_addresses(tuple(plain), TOLD_GATEWAYS.value, home)]
     announced = tuple(address for address in selected if _has_ports(address) and usable(address.value))
-    prefers_announced = PREFERRED_SERVICE_TYPE.read(gateway.metadata) == "NodePort" or not own
+    has_node_ports = PREFERRED_SERVICE_TYPE.read(gateway.metadata) == "NodePort"
+    prefers_announced = has_node_ports or not own
     refused = (
         tuple(address.value for address in selected if address not in announced) if prefers_announced else ()
     )
-    follows = bool(announced) and prefers_announced and not beside_istiod
+    follows = (
+        bool(announced) and prefers_announced and (not beside_istiod or (has_mirrors and has_node_ports))
+    )
     # If a user has edited the Gateway, it may no longer lead to the cluster that announced these addresses.
     is_same = cluster == info.cluster if cluster else history.link == dialled
     current = announced if is_same else ()
