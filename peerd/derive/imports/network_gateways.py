@@ -247,6 +247,7 @@ class NetworkGateways:
             ctx.same(self._histories) or GatewayHistory(),
             home=self._settings.cluster_id,
             beside_istiod=self._beside_istiod,
+            has_mirrors=self._settings.mode.has_mirrors,
             cut_off=view is not None and (view.cut_off or view.freshness is Freshness.STALE),
         )
 
