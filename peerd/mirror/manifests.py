@@ -112,6 +112,7 @@ def _pod(pod: MirrorPod) -> _Tree:
             "nodeName": node_name(pod.locality) if pod.has_node else "",
             "containers": [{"name": "app", "ports": ports}] if ports else [],
             **({"hostname": pod.hostname, "subdomain": pod.subdomain} if pod.hostname else {}),
+            **({"hostNetwork": True} if pod.host_network else {}),
         },
         "status": {
             "phase": "Running",

@@ -121,6 +121,7 @@ class MirrorPod(Record, frozen=True):
     has_node: bool = False  # ztunnels take the locality from there, but only on our network
     hostname: str = ""  # sidecars resolve `<hostname>.<subdomain>` to it
     subdomain: str = ""  # a headless Service
+    host_network: bool = False  # ztunnels then do not take it for the owner of its address
 
 
 def unused_address(number: int) -> str:

@@ -90,7 +90,11 @@ class MirrorContents:
         identities = IdentityMirror(engine, assignments, networks.mirrors)
         # istiod keeps our own mirrors when they are empty, and still copies each WorkloadEntry for them.
         kept = engine.derive_many("own mirrors that istiod keeps", given.inputs.taken, self._kept_networks)
-        of_own = identities.network, *(to.network for to in own), kept
+        with_nodes = engine.distinct("mirror of node ports", (networks.node_ports,), lambda _: [WEIGHTED])
+        of_nodes = engine.derive(
+            "network of node ports", with_nodes, lambda ctx, *_: self._mesh.of(ctx).network
+        )
+        of_own = identities.network, *(to.network for to in own), of_nodes, kept
         of_ztunnels = engine.union("networks of all mirrors", networks.of_ztunnels, *of_own)
         waypoints = EntryWaypoints(engine, given, of_ztunnels)
         self.weighted_pods = same_network.weighted
@@ -103,6 +107,7 @@ class MirrorContents:
             identities.objects,
             *(table for mirror in own for table in mirror.objects),
             networks.gateways,
+            networks.node_ports,
             waypoints.objects,
         )
         namespaces = engine.aggregate(

@@ -21,6 +21,7 @@ from peerd.derive.incremental.steps import AfterSteps
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.mirrors.bridge_ports import needed_bridge_ports
+from peerd.derive.mirrors.node_ports import NodePortServices
 from peerd.derive.names.generated_names import label_value, mirrored_name
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import LoadAssignment, PeerAssignment
@@ -117,6 +118,7 @@ class _PeerNetwork(Record, frozen=True):
     hop_host: str  # what ztunnels get in place of its cluster IP
     uses_hop: bool
     is_flat: bool
+    nodes_host: str  # of the Service that leads ztunnels to `gateways`, if these have another port than 15008
 
     @property
     def network_of_ztunnels(self) -> str:
@@ -129,11 +131,11 @@ class _PeerNetwork(Record, frozen=True):
     def direct_network(self) -> str:
         """The Istio network through which ztunnels reach the peer's gateway without the local hop.
 
-        For ztunnels, istiod assumes that a mirror's gateway has port 15008. Another port needs the link
-        itself, and so the peer's real network.
+        For ztunnels, istiod assumes that a mirror's gateway has port 15008. Another port needs a Service
+        (node_ports.py), or else the link itself, and so the peer's real network.
         """
         ports = {gateway.address.hbone_mtls_port for gateway in self.gateways}
-        return private_network(self.cluster) if ports == {HBONE_PORT} else self.network
+        return private_network(self.cluster) if ports == {HBONE_PORT} or self.nodes_host else self.network
 
 
 class MirrorNetworks:
@@ -159,6 +161,7 @@ class MirrorNetworks:
         self._gateways = gateways = given.gateways
         self._hop, self._host_for_ztunnels = tables.hop, given.own_gateway.host_for_ztunnels
         self._port_override = given.inputs.port_override
+        self._nodes = NodePortServices(given)
         self._spread = engine.index("networks that spread, by cluster", spread, lambda _k, to: (to.cluster,))
         reserved = engine.derive_many("addresses of peers' groups", subsets, _subset_addresses)
         self._for_subsets = engine.index("such addresses by cluster", reserved, lambda key, _to: key[:1])
@@ -188,6 +191,11 @@ class MirrorNetworks:
             "mirrored peers",
             by_cluster,
             lambda _c, _k, group: min(group, key=lambda to: (to.health, to.rank)),
+        )
+        self.node_ports = engine.derive_many(
+            "Services of peers' node ports",
+            peers,
+            lambda ctx, cluster, to: {} if to.is_flat else self._nodes.objects(ctx, cluster, to.gateways),
         )
         self._healths = engine.distinct("healths of peers", (peers,), lambda peer: [peer.health])
         self.of_ztunnels = engine.derive(
@@ -245,6 +253,7 @@ class MirrorNetworks:
             hop=hop,
             hop_host=self._host_for_ztunnels(ctx, hop, hop_service(hop.gateway.name)) if hop else "",
             is_flat=is_flat,
+            nodes_host="" if is_flat else self._nodes.host(ctx, cluster, healthiest(gateways)),
             uses_hop=bool(gateways) and ctx.same(self._hop.in_use) is not None,
         )
 
@@ -347,7 +356,9 @@ def _by_port(
         yield hop.namespace, MirrorGateway(network, (host,), port, hop.service_account, callers)
         return
     addresses: dict[int, set[str]] = {}
-    for gateway in peer.gateways:
+    if callers == ZTUNNELS and peer.nodes_host:
+        addresses[HBONE_PORT] = {peer.nodes_host}
+    for gateway in () if addresses else peer.gateways:
         port = peer.sidecar_port if callers == SIDECARS else gateway.address.hbone_mtls_port
         addresses.setdefault(port, set()).add(gateway.value)
     for port, values in addresses.items():

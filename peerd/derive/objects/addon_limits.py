@@ -14,6 +14,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import LOCAL_NODE, SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.mirrors.node_ports import NodePortServices
 from peerd.derive.names.global_names import PREFER_REGION, GlobalName, global_load_balancing
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
@@ -58,6 +59,7 @@ class AddonLimits:
         self._mesh = given.mesh
         self._routing = tables.routing
         self._mixing = tables.mixed.requests
+        self._nodes = NodePortServices(given)
         self._hops = tables.hop.in_use
         labelled = engine.filter(
             "Services with the label for ingress",
@@ -93,6 +95,8 @@ class AddonLimits:
         gateways = self._gateways.present(ctx, key, remote_network(link, ctx.get(self._inputs.views, key)))
         best = healthiest(gateways)
         if ctx.get(self._hops, key) or all(gateway.address.hbone_mtls_port == HBONE_PORT for gateway in best):
+            return {}
+        if best and self._nodes.host(ctx, best[0].cluster or key, best):
             return {}
         dead = {way.value for way in gateways if way.health is Health.FAILING and way not in best}
         dead &= {address.value for address in link.spec.addresses}

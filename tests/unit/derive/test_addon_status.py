@@ -384,6 +384,7 @@ def test_the_label_that_an_istiod_may_forget_is_reported_until_the_namespace_has
 def test_a_dead_address_that_ztunnels_keep_is_reported(port, codes):
     mesh, healths = mesh_of(ours()), {"198.51.100.20": FAILING, "198.51.100.21": GOOD}
     mesh.link("west", *healths, data=port)
+    mesh.east.apply([MirrorSyncChange({"west": True, "north": True})])  # it has not taken the nodes' mirror
     mesh.results(
         "west", Probed(tuple(ProbedAddress(f"{ip}:{port}", health) for ip, health in healths.items()))
     )

@@ -4,7 +4,16 @@ from itertools import product
 
 from msgspec.structs import replace
 
-from peerd.model.address import Locality, Port, Service, ServicePorts, TunnelProtocol, Workload, parse_ip
+from peerd.model.address import (
+    Locality,
+    NetworkMode,
+    Port,
+    Service,
+    ServicePorts,
+    TunnelProtocol,
+    Workload,
+    parse_ip,
+)
 from tests.support.oracles.istiod_model.objects import gateway_address
 
 NETWORK = "topology.istio.io/network"
@@ -33,7 +42,8 @@ class RemoteCluster:
         for tree in self.all("Service"):
             meta = tree["metadata"]
             if meta["labels"].get("istio.io/global") == "true":
-                ports = tuple(Port(port["port"], port["targetPort"]) for port in tree["spec"]["ports"])
+                targets = ((port["port"], port["targetPort"]) for port in tree["spec"]["ports"])
+                ports = tuple(Port(number, to if isinstance(to, int) else 0) for number, to in targets)
                 yield Service(meta["name"], meta["namespace"], host_of(tree), ports=ports)
 
     def endpoints(self):
@@ -114,6 +124,7 @@ class RemoteCluster:
                 tunnel_protocol=TunnelProtocol.HBONE if is_ambient else TunnelProtocol.NONE,
                 service_account=spec["serviceAccountName"],
                 cluster_id=self.name,
+                network_mode=NetworkMode.HOST_NETWORK if spec.get("hostNetwork") else NetworkMode.STANDARD,
                 workload_name=meta["labels"].get("service.istio.io/workload-name", meta["name"]),
                 canonical_revision=meta["labels"].get("service.istio.io/canonical-revision", "latest"),
                 locality=Locality(
