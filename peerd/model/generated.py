@@ -141,6 +141,7 @@ class GeneratedServiceEntry(Record, frozen=True):
     outside: Outside | None = None
     address: str = ""  # for its spec; without one, its addresses are in its status
     endpoints: tuple[WorkloadEntrySpec, ...] = ()  # in the mesh; they replace the selector
+    address_bytes: int = 0  # the size of the address that it keeps when it moves to another namespace, if any
 
     def hidden(self, name: str) -> "GeneratedServiceEntry":
         """Return a further entry for the same host, which can only add endpoints for Envoys.
@@ -148,7 +149,9 @@ class GeneratedServiceEntry(Record, frozen=True):
         It has no address, and is exported to nobody. So without this one, it takes no call past a policy.
         """
         labels = tuple(sorted({AUTO_ALLOCATE: "false", USE_WAYPOINT: "none"}.items()))
-        return replace(self, name=name, labels=labels, annotations=(), export_to=("~",), address="")
+        return replace(
+            self, name=name, labels=labels, annotations=(), export_to=("~",), address="", address_bytes=0
+        )
 
     @property
     def name_key(self) -> str:

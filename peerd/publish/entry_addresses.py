@@ -1,10 +1,11 @@
 """The addresses that generated ServiceEntries have in their spec (decision D28).
 
 Derivation proposes an address by the hash of the host. But callers remember addresses, so an entry keeps the
-one that it has, also if istiod gave it. And a new entry must not take the address of another.
+one that it has, also if istiod gave it, and also when it moves to another namespace. And a new entry must
+not take the address of another.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import Any
@@ -23,6 +24,8 @@ class EntryAddresses:
         self._addresses: dict[str, tuple[bytes, ...]] = {}
         self._taken: Counter[bytes] = Counter()
         self._is_written: dict[str, bool] = {}  # of each entry that needs an address in its spec
+        self._in_spec: set[str] = set()  # the entries that keep it there even if their ports need none
+        self._by_name: defaultdict[str, set[str]] = defaultdict(set)  # the keys of `_addresses`
 
     def observe(self, key: str, tree: Mapping[str, Any]) -> bool:
         """Return whether the entry must now be written with another address.
@@ -32,6 +35,8 @@ class EntryAddresses:
         before, is_in_spec = self._addresses.get(key), bool((tree.get("spec") or {}).get("addresses"))
         recorded = tuple(next(iter(recorded_addresses(tree).values()), ()))
         if key not in self._is_written:
+            if is_in_spec and key not in self._by_name.get(_name(key), ()):
+                self._in_spec.add(key)  # an earlier process or another replica has written it
             self._set(key, recorded)
         elif is_in_spec and not self._is_written[key]:
             self._is_written[key] = True
@@ -39,13 +44,21 @@ class EntryAddresses:
             return recorded != before
         return False
 
+    def follow_move(self, key: str, entry: GeneratedServiceEntry) -> None:
+        """Give a new entry the addresses that the entry of its name has in another namespace."""
+        if entry.address_bytes and key not in self._addresses and (others := self._by_name.get(_name(key))):
+            self._set(key, self._addresses[min(others)])
+            self._in_spec.add(key)
+
     def assign(self, key: str, entry: GeneratedServiceEntry) -> GeneratedServiceEntry:
         """Return *entry* with the address to write."""
-        if not entry.address:
+        self.follow_move(key, entry)
+        size = len(ip_address(entry.address).packed) if entry.address else entry.address_bytes
+        if not size or not (entry.address or key in self._in_spec):
             self._is_written.pop(key, None)
             return entry
+        self._in_spec.add(key)
         self._is_written.setdefault(key, False)
-        size = len(ip_address(entry.address).packed)
         address = next((each for each in self._addresses.get(key, ()) if len(each) == size), None)
         if address is None:
             free = choose_allocation(entry.hosts[0], GLOBAL_POOL, self._taken.keys())
@@ -58,12 +71,23 @@ class EntryAddresses:
     def forget(self, key: str) -> None:
         self._set(key, ())
         self._is_written.pop(key, None)
+        self._in_spec.discard(key)
 
     def _set(self, key: str, addresses: tuple[bytes, ...]) -> None:
         for address in self._addresses.pop(key, ()):
             self._taken[address] -= 1
             if not self._taken[address]:
                 del self._taken[address]
+        keys = self._by_name[_name(key)]
+        keys.discard(key)
         if addresses:
             self._addresses[key] = addresses
             self._taken.update(addresses)
+            keys.add(key)
+        if not keys:
+            del self._by_name[_name(key)]
+
+
+def _name(key: str) -> str:
+    """Return the name of an entry, which is the same in each namespace."""
+    return key.rpartition("/")[2]

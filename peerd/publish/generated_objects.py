@@ -96,6 +96,9 @@ class GeneratedObjects:
     def update(self, changes: Iterable[tuple[str, Generated | None]]) -> None:
         changed = dict(changes)
         self._has_news |= bool(changed)
+        for key, generated in changed.items():  # before the old entry is forgotten
+            if isinstance(generated, GeneratedServiceEntry):
+                self._addresses.follow_move(key, generated)
         for key, generated in changed.items():
             previous = self._wanted.pop(key, None)
             self._imports += isinstance(generated, GeneratedServiceImport) - isinstance(

@@ -265,7 +265,7 @@ class GlobalServiceEntries:
             self._service_ports(ctx, name, local), local, partial(self._container_port, ctx)
         )
         ports = tuple(port for port in numbered if port.number != HBONE_PORT)
-        selector = placement.selector
+        selector, address_bytes = placement.selector, self._address_bytes(ctx, local)
         if local and selector and (pods := ctx.same(self._pod_selectors.table)):
             # Peers also call the Pods that the entry leaves out. ztunnel then needs the port's number.
             selector, target = pods.selector, partial(self._container_port, ctx, local)
@@ -277,7 +277,8 @@ class GlobalServiceEntries:
             hosts=tuple(each.name.host for each in served),
             ports=() if host.closed else ports,
             selector=selector or ((private_label, label_value(object_name)),),
-            address=self._proposed_address(ctx, name.host, local, ports),
+            address=_proposed_address(name.host, address_bytes, ports),
+            address_bytes=address_bytes,
             subject_alt_names=name.identities,
             outside=placement.outside,
             labels=waypoint_labels,
@@ -314,24 +315,17 @@ class GlobalServiceEntries:
         ports = (port for kind in ctx.find(self._kinds, local.key) for port in kind.entry.ports)
         return min((port.target_port for port in ports if port.service_port == number), default=0)
 
-    def _proposed_address(
-        self, ctx: Context, host: str, local: ServiceInfo | None, ports: tuple[GeneratedPort, ...]
-    ) -> str:
-        """Propose a virtual IP for a ServiceEntry with a port that is not HTTP, in mode addon (decision D28).
+    def _address_bytes(self, ctx: Context, local: ServiceInfo | None) -> int:
+        """Return the size of an address in a ServiceEntry's spec, or 0 in the modes that write none.
 
-        Other entries get "", and istiod allocates their address. Without an address in the spec, a sidecar
-        without DNS capture sends all its connections on that port to this entry, whichever address they were
-        meant for. A waypoint would know only one of two addresses, so there is only one IP family.
+        A waypoint would know only one of two addresses, so there is only one IP family.
         """
-        if not self._settings.mode.has_mirrors or all(port.protocol in _HTTP for port in ports):
-            return ""
+        if not self._settings.mode.has_mirrors:
+            return 0
         if local is not None and local.source != SERVICE_ENTRY and local.service.addresses:
-            is_ipv6 = len(local.service.addresses[0].address) == 16
-        else:
-            api_server = ctx.get(self._objects, "default/kubernetes")
-            is_ipv6 = api_server is not None and ":" in api_server.spec.cluster_ip
-        first = choose_allocation(host, GLOBAL_POOL, frozenset())
-        return "" if first is None else ip_text(first.ipv6 if is_ipv6 else first.ipv4)
+            return len(local.service.addresses[0].address)
+        api_server = ctx.get(self._objects, "default/kubernetes")
+        return 16 if api_server is not None and ":" in api_server.spec.cluster_ip else 4
 
     def _traffic_distribution(self, ctx: Context, name: GlobalName, local: ServiceInfo | None) -> str:
         """Return a ServiceEntry's traffic distribution, as a value of the annotation that istiod knows.
@@ -429,6 +423,18 @@ class GlobalServiceEntries:
                 entry.namespace,
             )
         ]
+
+
+def _proposed_address(host: str, size: int, ports: tuple[GeneratedPort, ...]) -> str:
+    """Propose a virtual IP of *size* bytes for a ServiceEntry with a port that is not HTTP (decision D28).
+
+    Other entries get "", and istiod allocates their address. Without an address in the spec, a sidecar
+    without DNS capture sends all its connections on that port to this entry, wherever they were meant to go.
+    """
+    if not size or all(port.protocol in _HTTP for port in ports):
+        return ""
+    first = choose_allocation(host, GLOBAL_POOL, frozenset())
+    return "" if first is None else ip_text(first.ipv6 if size == 16 else first.ipv4)
 
 
 def _split_if_refused(

@@ -74,3 +74,32 @@ async def test_a_replica_follows_the_first_writer_and_undoes_later_edits():
         api.put("serviceentries", tree | {"spec": tree["spec"] | {"addresses": [address]}})
         await rig.settle(10)
         assert stored(api)["spec"]["addresses"] == ["240.64.9.9"]
+
+
+def moved(api):
+    return api.get("serviceentries", "istio-system", "autogen.shop.db")["spec"].get("addresses")
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+@pytest.mark.parametrize(
+    ("address", "size", "kept"), [("", 4, "240.240.0.7"), ("", 16, "2001:2::7"), (DB.address, 4, None)]
+)
+async def test_an_entry_keeps_its_address_in_another_namespace(address, size, kept, is_restarted):
+    api, first = FakeObjects(), replace(DB, address=address, address_bytes=size)
+    api.namespace("istio-system")
+    rig, second = await started(api, first), replace(first, namespace="istio-system")
+    given = [{"host": DB.hosts[0], "value": value} for value in ("2001:2::7", "240.240.0.7")]
+    if not address:
+        api.put("serviceentries", stored(api) | {"status": {"addresses": given}})
+    await rig.settle(3)
+    before = [kept] if kept else stored(api)["spec"]["addresses"]
+    if is_restarted:
+        await started(api, second)
+    else:
+        rig.kept.update([("ServiceEntry/shop/autogen.shop.db", None), *puts(second)])
+        await rig.settle(5)
+    assert (stored(api), moved(api)) == (None, before)
+    await started(api, second)
+    assert moved(api) == before
+    await started(api, first)
+    assert stored(api)["spec"]["addresses"] == before
