@@ -109,6 +109,12 @@ class LocalityLbSetting(KubeRecord, frozen=True):
         return any(label.startswith("topology.istio.io/network=") for label in self.failover_priority)
 
 
+class DefaultTrafficPolicy(KubeRecord, frozen=True):
+    """What ingress gateways and sidecars apply where a DestinationRule is silent. Waypoints ignore it."""
+
+    outlier_detection: dict[str, Any] | None = None
+
+
 class PathNormalization(KubeRecord, frozen=True):
     """How Envoys change a path before policies read it."""
 
@@ -141,6 +147,7 @@ class MeshConfig(KubeRecord, frozen=True):
     ca_certificates: tuple[CaCertificate, ...] = ()
     service_settings: tuple[ServiceSettings, ...] = ()
     locality_lb_setting: LocalityLbSetting = LocalityLbSetting()
+    default_traffic_policy: DefaultTrafficPolicy = DefaultTrafficPolicy()
     path_normalization: PathNormalization = PathNormalization()
     default_config: ProxyDefaults = ProxyDefaults()
 
