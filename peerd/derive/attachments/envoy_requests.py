@@ -45,30 +45,33 @@ def envoy_requests(
     *rules_of* returns the DestinationRules of the Envoys in a namespace.
     """
     waypoints, usual = [each.namespace for each in info.waypoints], Counter[str]()
-    uses = [(waypoints, [("", 1)])] if waypoints and _has_default_route(info, own) else []
+    has_default = config.default_traffic_policy.outlier_detection is not None
+    # The namespaces of callers, their subsets and weights, and whether the mesh gives them outlier detection.
+    uses = [(waypoints, [("", 1)], False)] if waypoints and _has_default_route(info, own) else []
     for route in sorted(leading, key=lambda route: route not in own):
-        callers = list(waypoints) if route in own and waypoints else []
-        if not callers and (route.targets or route.root_targets):
-            callers = [route.namespace]
+        by_waypoint = bool(route in own and waypoints)
+        callers = [route.namespace] if not by_waypoint and (route.targets or route.root_targets) else []
         for gateway in () if waypoints and info.service.ingress_use_waypoint else route.gateways:
             # The Pods of an Istio Gateway need not run in its namespace.
             is_istios = gateway.startswith(f"{ISTIO_GATEWAY.name}/")
             callers += [gateway.split("/")[-2], *([config.root_namespace] if is_istios else [])]
-        if callers and (backends := [(to.subset, to.weight) for to in route.backends if to.host == host]):
-            uses.append((callers, backends))
+        if backends := [(to.subset, to.weight) for to in route.backends if to.host == host]:
+            uses += [(waypoints, backends, False)] if by_waypoint else []
+            uses += [(callers, backends, has_default)] if callers else []
     rules = [rule for _, rule in in_order(own) if any(to.host == host for to in rule.backends)]
     widest = next((rule for rule in rules if not rule.matches), rules[-1] if rules else None)
     for to in widest.backends if widest else ():
         usual[to.subset] += to.weight if to.host == host else 0
     of_mesh, rules_of = locality_rule(config.locality_lb_setting, is_of_mesh=True), cache(rules_of)
     ports, policies = [port.service_port for port in info.service.ports], list[TrafficPolicy]()
-    for callers, backends in uses or [([info.object.namespace], [("", 0)])]:
+    for callers, backends, inherits in uses or [([info.object.namespace], [("", 0)], False)]:
         # Most callers have the same rules.
         for applied in {tuple(to.key for to in each): each for each in map(rules_of, callers)}.values():
             found = policies_for(applied, [*dict(backends)], ports)
+            found = map(TrafficPolicy.with_mesh_default, found) if inherits else found
             policies += (replace(policy, locality=policy.locality or of_mesh) for policy in found)
     return EnvoyRequests(
-        tuple(dict.fromkeys(subset for _, backends in uses for subset, weight in backends if weight)),
+        tuple(dict.fromkeys(subset for _, backends, _ in uses for subset, weight in backends if weight)),
         tuple(dict.fromkeys(policies)),
         tuple((+usual).items()) if own else (("", 1),),
     )

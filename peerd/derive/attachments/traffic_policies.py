@@ -11,6 +11,7 @@ from peerd.model.mesh import LocalityLbSetting
 from peerd.model.record import Record
 
 _Tree = Mapping[str, Any]
+MESH_DEFAULT = "the mesh's defaultTrafficPolicy"
 Shares = tuple[tuple[str, int], ...]  # localities such as `eu/*`, each with its weight
 
 
@@ -52,11 +53,24 @@ class TrafficPolicy(Record, frozen=True):
     locality: LocalityRule | None = None  # None: the traffic distribution decides, or else the mesh
     has_balancer: bool = False  # it sets `loadBalancer`, which has the two fields before
 
+    def with_mesh_default(self) -> "TrafficPolicy":
+        """Return the policy of an Envoy to which the mesh gives outlier detection, unless it has its own."""
+        if self.detects_outliers:
+            return self
+        return msgspec.structs.replace(self, rule=MESH_DEFAULT, detects_outliers=True)
+
     @property
     def prefers_own_zone(self) -> bool:
-        """Whether its outlier detection makes Envoys take the nearest endpoints first."""
+        """Whether its outlier detection makes Envoys take the nearest endpoints first.
+
+        istiod gives localities a priority only for that of a DestinationRule.
+        """
         setting = self.locality
-        return self.detects_outliers and (setting is None or (setting.enabled and not setting.distribute))
+        return (
+            self.detects_outliers
+            and self.rule != MESH_DEFAULT
+            and (setting is None or (setting.enabled and not setting.distribute))
+        )
 
     @property
     def puts_gateways_last(self) -> bool:

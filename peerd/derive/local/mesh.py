@@ -9,6 +9,7 @@ import msgspec
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.export_lists import ExportList, read_list
 from peerd.derive.local.istio_export_to import check_export_to
+from peerd.derive.local.unread_fields import unread_fields
 from peerd.derive.problems import keyed, name_of
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
@@ -72,6 +73,7 @@ class ParsedMesh(Record, frozen=True):
     config: MeshConfig | None
     diagnostics: tuple[Diagnostic, ...] = ()
     lacks_scope_rules: bool = False  # as in `MeshFacts`
+    unread: tuple[Diagnostic, ...] = ()  # of fields that only istiod's proxies follow
 
 
 class MeshConfigs:
@@ -133,9 +135,9 @@ def parse_mesh(config_map: ConfigMap) -> ParsedMesh:
         except msgspec.ValidationError as problem:
             diagnostics.append(MeshProblem.MeshFieldInvalid(where, f"data.mesh.{name}", str(problem)))
     config = MeshConfig(**values)
-    return ParsedMesh(
-        config, (*diagnostics, *_check_values(where, config)), tree.get("serviceScopeConfigs") is None
-    )
+    diagnostics += _check_values(where, config)
+    lacks_rules = tree.get("serviceScopeConfigs") is None
+    return ParsedMesh(config, tuple(diagnostics), lacks_rules, tuple(unread_fields(where, tree)))
 
 
 def _unreadable(where: str, message: str) -> ParsedMesh:
@@ -278,6 +280,8 @@ class Mesh:
         diagnostics = [
             diagnostic for parsed in self._parsed(ctx).values() for diagnostic in parsed.diagnostics
         ]
+        if self.settings.mode.has_istiod:
+            diagnostics += (problem for parsed in self._parsed(ctx).values() for problem in parsed.unread)
         system, network = self.settings.system_namespace, self.settings.network
         label = self._network_label(ctx)
         if label is not None and network and label != network:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from peerd.derive.attachments.envoy_requests import NO_REQUESTS, EnvoyRequests
 from peerd.derive.attachments.routes import Area, TrafficObject
+from peerd.derive.attachments.traffic_policies import MESH_DEFAULT
 from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context
@@ -108,6 +109,11 @@ class NameFacts(Record, frozen=True):
     def detects_outliers(self) -> bool:
         """Whether Envoys eject endpoints in a subset or port that is in use."""
         return any(policy.detects_outliers for policy in self.requests.policies)
+
+    @property
+    def has_default_outliers(self) -> bool:
+        """Whether the mesh's `defaultTrafficPolicy` makes some of them do so."""
+        return any(policy.rule == MESH_DEFAULT for policy in self.requests.policies)
 
     @property
     def distributes(self) -> bool:

@@ -88,6 +88,16 @@ def _why_errors_move_nothing(assignment: LoadAssignment, plan: SteeringPlan) -> 
         return None  # there is no standby, or this is the first step of a weighted rollout
     if all(to.is_direct for to in waiting):
         return "it is on our network", "use the traffic distribution PreferClose in place of the annotation"
+    return _why_envoys_prefer_nothing(name)
+
+
+def _why_envoys_prefer_nothing(name: NameFacts) -> tuple[str, str]:
+    """Return why Envoys would not call our Pods before a peer's gateway, and what would help."""
+    if name.has_default_outliers:
+        return (
+            "istiod prefers no locality without a DestinationRule",
+            "give the Service a DestinationRule with outlierDetection",
+        )
     if all(policy.puts_gateways_last for policy in name.requests.policies):
         return "our nodes are not all in a region of our Pods", f"give the nodes the label {REGION}"
     return (

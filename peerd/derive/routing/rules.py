@@ -246,7 +246,9 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
     waiting = (
         plan.standbys if plan else {peer.link for peer in peers if peer.has_lower_priority and peer.pods}
     )
-    standbys = set(waiting if may_eject or (is_unnoticed and name.attached_rules) else ())
+    standbys = set(
+        waiting if may_eject or (is_unnoticed and (name.attached_rules or name.has_default_outliers)) else ()
+    )
     rules = name.traffic_rules or name.attached_rules
     if local_pods and not (plan or is_unnoticed or any(to.detects_outliers or to.areas for to in rules)):
         standbys = set()  # a locality setting alone ejects no Pod

@@ -19,6 +19,11 @@ class IstiodProblem(Area):
         means="a flag of istiod has a value with which some calls between clusters do not work",
         remedy="set it in istiod's Helm values under env, as docs/reference/modes.md lists",
     )
+    MeshFieldUnread = Warn[str](
+        "peerd does not read this field, so {effect}",
+        "remove the field, or check that calls between clusters go where you want",
+        means="a field of the mesh configuration can change where calls go, and peerd does not read it",
+    )
     TakeoverBesideIstiod = Error[()](
         "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities",
         "run peerd with --mode=addon, or call its global name",
