@@ -3,7 +3,7 @@
 import pytest
 
 from peerd.limits import SELECTED_ACCOUNTS
-from peerd.model.changes import IstiodChange
+from peerd.model.changes import IstiodChange, MirrorSyncChange
 from peerd.model.generated import DetourGateway
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.beside import UNSAFE
@@ -313,7 +313,7 @@ def test_a_link_without_a_network_label_has_the_network_that_the_peer_announces(
 
 
 @pytest.mark.provokes("ClustersShareNetwork")
-def test_two_peers_can_share_another_network_if_their_gateways_have_the_usual_port():
+def test_two_peers_can_share_another_network_unless_ztunnels_need_a_link():
     mesh = mesh_of(ours())
     mesh.east.apply([remote_gateway("north", "west", "198.51.100.30")])
     change(mesh, "north", system("west"))
@@ -321,4 +321,6 @@ def test_two_peers_can_share_another_network_if_their_gateways_have_the_usual_po
         assert (mesh.percent(host), mesh.of_envoys(host)) == (PEERS, TWO_EACH)
     assert mesh.east.codes("Gateway/istio-system/north") == []
     mesh.east.apply([remote_gateway("north", "west", "198.51.100.30", data=30008)])
+    assert mesh.percent() == PEERS
+    mesh.east.apply([MirrorSyncChange({"west": True, "north": True})])  # not the mirror of the nodes
     assert "ClustersShareNetwork" in mesh.east.codes("Gateway/istio-system/north")

@@ -3,6 +3,7 @@
 import pytest
 
 from peerd.derive.routing.assignment import MESH_LOCALITY_RULE
+from peerd.model.changes import MirrorSyncChange
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.addon import (
@@ -202,6 +203,7 @@ def test_the_hop_serves_other_ports_on_a_shared_network_and_avoids_dead_addresse
     mesh.east.apply([remote_gateway("north", "west", "198.51.100.30", "198.51.100.31", data=30008)])
     change(mesh, "north", system("west"))
     mesh.results("north", Probed((ProbedAddress("198.51.100.31:30008", FAILING),)))
+    mesh.east.apply([MirrorSyncChange({"west": True, "north": True})])  # not the mirror of the nodes
     expected = {"ClustersShareNetwork", "DeadAddressStillUsed", "EnvoysDialOtherPort"}
     assert set(mesh.east.codes(f"Gateway/{link}")) == expected
     mesh.east.apply(hop_of_addon())

@@ -83,7 +83,7 @@ def test_a_peer_gives_our_waypoint_no_port_or_protocol(number):
     assert of_global_name(east=[ours], west=[theirs]) == {3306: "MYSQL"}
 
 
-@pytest.mark.parametrize(("pods", "expected"), [(1, {3306: "MYSQL"}), (0, {9000: "HTTP"})])
+@pytest.mark.parametrize(("pods", "expected"), [(1, {3306: "MYSQL"}), (0, {3306: "MYSQL", 9000: "HTTP"})])
 def test_a_peer_opens_no_port_of_our_pods(pods, expected):
     ours, theirs = {"port": 3306, "name": "mysql"}, {"port": 9000, "name": "http"}
     assert of_global_name(east=[ours], west=[theirs], labels=BY_RULE, pods=pods) == expected
