@@ -14,7 +14,11 @@ def mutate(message, random, words):
     if random.random() < 0.05:
         message.ClearField(field.name)
     elif field.message_type and field.message_type.GetOptions().map_entry:
-        mutate(old[random.choice(texts)], random, words)
+        key, value = random.choice(texts), field.message_type.fields_by_name["value"]
+        if value.message_type:
+            mutate(old[key], random, words)
+        else:
+            old[key] = _value(value, random, texts)
     elif field.message_type and hasattr(old, "add"):
         mutate(random.choice(old) if old and random.random() < 0.7 else old.add(), random, words)
     elif field.message_type:

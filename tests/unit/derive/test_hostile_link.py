@@ -35,7 +35,7 @@ from tests.support.rigs.hop import hop_of_addon
 from tests.support.rigs.routing import notes
 from tests.unit.derive.builders import manifest
 
-SEEDS = int(os.environ.get("PEERD_TEST_HOSTILE_SEEDS", "60"))
+SEEDS = int(os.environ.get("PEERD_TEST_HOSTILE_SEEDS", "100"))
 LINK = ObjectKey("istio-system", "a-late-link")  # sorts first by name, but is the newest
 SHARED, HONEST = ("cart", "mail", "web"), {"west": "west-net", "north": "flat"}
 OUR_POD, OUR_SERVICE, OUR_VM, OUR_ENTRY = "10.1.0.1", "10.96.55.5", "10.50.0.3", "10.50.0.4"
