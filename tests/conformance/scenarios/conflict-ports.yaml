@@ -1,4 +1,4 @@
-proves: Where clusters disagree on ports the oldest wins, and the owner of the other is told.
+proves: A port that only the younger Service has leads to its cluster, and both owners are told.
 covers: [conflicts, D32]
 clusters:
   west:
@@ -10,9 +10,9 @@ clusters:
 links: [east -> west, west -> east]
 ask:
   east calls reviews.shop.mesh.internal:80: east
-  east calls reviews.shop.mesh.internal:90: "error: no healthy endpoint"
+  east calls reviews.shop.mesh.internal:90: east
   east calls reviews.shop.svc.cluster.local:90: east
-  west calls reviews.shop.mesh.internal:90: "error: no healthy endpoint"
+  west calls reviews.shop.mesh.internal:90: east
 then:
   - step: the oldest goes
     change: {west: [Gone Service shop/reviews]}

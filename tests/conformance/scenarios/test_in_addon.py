@@ -15,6 +15,7 @@ GLOBAL, LOCAL = "reviews.shop.mesh.internal", "reviews.shop.svc.cluster.local"
 # By scenario: a part of each question with another answer, and the code that explains it.
 EXPLAINED = {
     "conflict-equal-age": {":90": "DefinitionsDiffer"},
+    "conflict-ports": {f"west calls {GLOBAL}:90": "DefinitionsDiffer"},
     "conflict-scope-and-distribution": {GLOBAL: "GlobalNameStaysHere"},
     "endpoints-by-zone": {GLOBAL: "GlobalNameStaysHere"},
     "endpoints-not-ready-published": {
@@ -22,7 +23,7 @@ EXPLAINED = {
         f"east calls {LOCAL}": "NotGlobalToIstiod",
         "on east-2": "NodeLocalOnlyPreferred",
     },
-    "endpoints-ports-of-some": {":90": "PortNotInAllPeers"},
+    "endpoints-ports-of-some": {":80": "PortNotInAllPeers"},
     "endpoints-ports-of-some-under-takeover": {":80": "DefinitionsDiffer"},
     "gateway-address-from-peer": {GLOBAL: "NoGatewayIntoNetwork"},
     "names-of-one-cluster": {"east calls east.": "NameOnlyForPeers"},

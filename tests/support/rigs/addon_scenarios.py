@@ -4,7 +4,9 @@ from msgspec.structs import replace
 
 from peerd.model.address import Workload, ip_text
 from peerd.model.changes import IstiodChange, ObjectChange
+from peerd.model.mirror import WEIGHTED
 from peerd.model.mode import RunMode
+from peerd.model.private_networks import PrivateNetwork
 from tests.support.oracles.beside import SAFE, Seen, sent_by_istiod
 from tests.support.rigs.addon import FLAGS, IN_MESH, mirrors
 from tests.support.rigs.clusters import config_map, gone, node
@@ -43,6 +45,10 @@ class AddonScenario(Scenario):
             return record
         destination = record.network_gateway.destination
         address = getattr(destination, "hostname", "") or ip_text(destination.address)
+        if any(
+            address.startswith(f"{key[3]}.") for key in self.clusters[home].mirrored if key[0] == WEIGHTED
+        ):
+            return replace(record, cluster_id=record.network.removeprefix(PrivateNetwork.DIRECT))
         (peer,) = {
             link.to
             for link in self.links.values()

@@ -12,6 +12,7 @@ from peerd.model.mirror import Mirror
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders import kube_objects
 from tests.support.builders.kube_objects import kube_object
+from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.rigs.addon import (
     BY_RULE,
     GUARDED,
@@ -135,7 +136,8 @@ def test_a_dead_address_of_a_peer_gets_no_call(host, dead):
 def test_a_gateway_on_a_node_port_is_called_there(host):
     mesh = only_west(ours(), west=[ours(), *pods("west")])
     mesh.link("west", ADDRESSES["west"], data=30008)
-    assert [target.workload.network_gateway.hbone_mtls_port for target in mesh.targets(host)] == [30008]
+    (target,), ztunnel = mesh.targets(host), Ztunnel(for_ztunnels(mesh.east).values())
+    assert ztunnel.entrances(Client("east"), target.workload) == {(ADDRESSES["west"], 30008): 1}
     assert for_envoys(mesh.east, host) == {f"{ADDRESSES['west']}:30008": 2}
 
 

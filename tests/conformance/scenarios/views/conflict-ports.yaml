@@ -3,13 +3,13 @@ start:
     services:
       shop/reviews.shop.mesh.internal:
         addresses: 240.109.30.172, fdf0:6d65:7368:0:314d:d20f:b050:4db6
-        ports: 80 to 8080
+        ports: 80 to 8080, 90 to each its own
         prefers: failover network
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         endpoints:
         - 1 in east, through 198.51.100.20:15008
-        - reviews-0
+        - reviews-0, port 80 only
       shop/reviews.shop.svc.cluster.local:
         addresses: 10.96.32.126
         ports: 80 to 8080
@@ -34,12 +34,12 @@ start:
     services:
       shop/reviews.shop.mesh.internal:
         addresses: 240.109.30.172, fdf0:6d65:7368:0:314d:d20f:b050:4db6
-        ports: 80 to 8080
+        ports: 80 to 8080, 90 to each its own
         prefers: failover network
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         endpoints:
-        - 1 in west, through 198.51.100.10:15008
+        - 1 in west, through 198.51.100.10:15008, port 80 only
         - reviews-0
       shop/reviews.shop.svc.cluster.local:
         addresses: 10.96.32.126
