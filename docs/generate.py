@@ -236,6 +236,7 @@ def _area(area: type[Area]) -> str:
     entries = "\n".join(
         f'- <a id="{each.code.lower()}"></a>`{each.code}` ({each.severity.value})'
         f": {_sentence(each.means)} **Fix:** {_sentence(each.remedy)}"
+        + (f" **Without an istiod:** {_sentence(each.without_istiod)}" if each.without_istiod else "")
         for each in AREAS[area]
     )
     return f"## {(area.__doc__ or '').rstrip('.')}\n\nSee [the guide](../{area.guide}).\n\n{entries}"

@@ -76,6 +76,7 @@ from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.kube.networking import NetworkPolicy
 from peerd.model.mesh import Settings
 from peerd.model.mirror import PortOverride
+from peerd.model.mode import RunMode
 from peerd.model.record import shared
 from peerd.model.rollout import Rollout, RolloutKey
 from peerd.model.routing import Probed
@@ -115,6 +116,7 @@ class Inputs:
         self.authorizations: Input[str, AuthorizationPolicy] = engine.input("all authorization policies")
         self.authentications: Input[str, PeerAuthentication] = engine.input("all peer authentications")
         self.attached: Input[str, Attached] = engine.input("attached objects")  # the key begins with the kind
+        self.unapplied: Input[str, Attached] = engine.input("attached objects without an istiod")
         self.istio_gateways: Input[str, Attached] = engine.input("gateways of Istio's own API")
         self.ingresses: Input[str, Ingress] = engine.input("ingresses")
         self.segments: Input[str, Segment] = engine.input("segments")
@@ -265,7 +267,8 @@ class Inputs:
             case "Service" if isinstance(obj, Service):  # peerd writes its status, and must not follow that
                 yield self.services, name, replace(obj, status=_NO_STATUS)
             case _ if kind in ATTACHED_KINDS:
-                yield self.attached, f"{kind}/{name}", obj
+                is_unapplied = self._settings.mode is RunMode.STANDALONE  # then it must change no call
+                yield self.unapplied if is_unapplied else self.attached, f"{kind}/{name}", obj
             case _ if kind in self._by_kind:
                 yield self._by_kind[kind], name, obj
         yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None

@@ -69,6 +69,7 @@ from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.segments import Segments
 from peerd.derive.objects.generation import Generation
 from peerd.derive.objects.istiod_limits import MisreadPolicies, SidecarCallers
+from peerd.derive.objects.unserved import Unserved
 from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault, keyed
@@ -102,6 +103,7 @@ from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
 from peerd.model.mesh import Settings
+from peerd.model.problems.catalogue import without_istiod
 from peerd.model.routing import ClusterRoute
 
 _Offers = Collection[str, FederatedService]
@@ -136,7 +138,7 @@ class World:
         obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics, exports.outside.diagnostics)
-        self._report(exports.behind_waypoints.diagnostics)
+        self._report(exports.behind_waypoints.diagnostics, *Unserved(self.engine, given).diagnostics)
         suspects = self._choose_probes(given, tables)
         offers = suspects.add_to(self.engine, tables.drained.offers)
         if settings.mode.has_mirrors:
@@ -490,6 +492,10 @@ class World:
         for field, output in self._outputs:
             if output.changes and not (self.has_more_steps and field in _AFTER_LAST_STEP):
                 taken.setdefault(field, []).extend(output.take())
+        if self.mesh.settings.lacks_istiod:
+            taken["diagnostics"] = [
+                (key, each and without_istiod(each)) for key, each in taken["diagnostics"]
+            ]
         if self._departures:
             taken["renewals"] = list(self._departures.take())
         info = dict(self._info_changes.take()).get(ONLY)

@@ -67,7 +67,7 @@ def _outside_mesh(workload: Workload, view: View) -> tuple[str, str]:
     if workload.network_mode is NetworkMode.HOST_NETWORK:
         return "is on the host's network, which cannot be in the mesh", "run it without hostNetwork"
     if "//Pod/" not in workload.uid:
-        return "is not a Pod, and has no ztunnel", "put a waypoint in front of the service"
+        return "is not a Pod, and has no ztunnel", "connect it with `peerd machine`, or call from a Pod"
     if own := dig(pod, "metadata", "labels", DATAPLANE_MODE):
         if own != "ambient":
             return f"is outside the mesh by its label {DATAPLANE_MODE}={own}", "remove that label"

@@ -52,6 +52,7 @@ def derived_view(call: Call, objects: Objects, context: str) -> View:
             system_namespace=objects.system_namespace,
             global_names=has_names,
             only_asked_names=details.only_asked_names,
+            is_mode_known=False,
         )
     )
     records: dict[str, Workload | Service | None] = {}

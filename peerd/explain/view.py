@@ -15,6 +15,7 @@ from peerd.model.address import Service, Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.networking import NetworkPolicy
+from peerd.model.problems.catalogue import without_istiod
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
 
@@ -108,7 +109,11 @@ class View:
         return Step(kind, result, text, fix, self.cluster, share)
 
     def fails(self, kind: StepKind, problem: Diagnostic, share: Fraction = Fraction(1)) -> Step:
-        return failure(problem).at(kind, self.cluster, share)
+        return failure(self._fitted(problem)).at(kind, self.cluster, share)
 
     def warns(self, kind: StepKind, problem: Diagnostic, share: Fraction = Fraction(1)) -> Step:
-        return warning(problem).at(kind, self.cluster, share)
+        return warning(self._fitted(problem)).at(kind, self.cluster, share)
+
+    def _fitted(self, problem: Diagnostic) -> Diagnostic:
+        """Choose the fix for this cluster's mode, which only peerd can tell."""
+        return problem if self.from_objects or self.served.mode.has_istiod else without_istiod(problem)

@@ -39,7 +39,8 @@ class Controller(Record, frozen=True, order=True):
 _IN_MESH = "run the controller in ambient mode"
 _CLOUD = Controller(
     "cloud",
-    "let the load balancer lead to an Istio ingress gateway, because it cannot join the mesh itself",
+    "let the load balancer lead to an Istio ingress gateway or to a controller in the mesh, because it cannot"
+    " join the mesh itself",
     ("alb", "gce", "gke.io", "k8s.aws", "azure"),
 )
 _UNKNOWN = Controller(

@@ -27,6 +27,7 @@ class Settings(Record, frozen=True):
     # The service account of a peer's control plane, unless the peer's Gateway names another account (D14).
     peer_service_account: str = "peerd"
     mode: RunMode = RunMode.NO_API_SERVER
+    is_mode_known: bool = True  # it is not if `peerd explain` cannot ask peerd, and derives by itself
     gateway_namespaces: tuple[str, ...] = ()  # where peerd runs east-west gateways
     envoy_image: str = ""  # of these gateways; empty if peerd runs none
     # Gateways that link clusters are trusted in these namespaces and in the system namespace. Our own
@@ -39,6 +40,11 @@ class Settings(Record, frozen=True):
     only_asked_names: bool = False  # a Service needs a scope label or a ServiceExport to get them
     sends_digests: bool = True  # whether peers get the digests of our services' policies
     rollout_seconds: int = 0  # the rollout window of a service without that annotation
+
+    @property
+    def lacks_istiod(self) -> bool:
+        """Whether it is certain that nothing configures Istio's Envoys."""
+        return self.is_mode_known and not self.mode.has_istiod
 
 
 class ScopeRule(KubeRecord, frozen=True):

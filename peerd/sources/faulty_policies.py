@@ -56,7 +56,7 @@ def restriction(label: str, effect: str, where: str = "") -> Diagnostic:
 def _restrict_authorization(spec: Tree, faults: list[Fault]) -> tuple[Tree, str]:
     for targets in ("targetRefs", "targetRef"):
         if spec.get(targets):
-            return {targets: spec[targets]}, "a waypoint enforces it, ztunnel does not"
+            return {targets: spec[targets]}, "only a waypoint can enforce it, ztunnel does not"
     action = spec.get("action", "ALLOW")
     if action not in {"ALLOW", "DENY"}:
         return {"action": action}, f"ztunnel does not enforce the action {action}"

@@ -40,8 +40,7 @@ class KubernetesSource:
     Args:
         system_namespace: the namespace with the mesh configuration. Its uid identifies the cluster.
         revision: an Istio revision. Both its ConfigMap and the default ConfigMap are watched (decision D6).
-        has_istiod: also follow the routes and policies that only an istiod applies, and the ConfigMaps of
-            all its revisions.
+        has_istiod: also follow the ConfigMaps of all its revisions, and the Gateways of Istio's own API.
         events: receives a counter of events for each kind.
         installed: receives the names of the kinds that the server has.
     """
@@ -63,7 +62,7 @@ class KubernetesSource:
         self._system_namespace = system_namespace
         self._revision = revision
         self._has_istiod = has_istiod
-        self._kinds = (*KINDS, *ATTACHED_KINDS.values(), ISTIO_GATEWAY, INGRESS) if has_istiod else KINDS
+        self._kinds = (*KINDS, *ATTACHED_KINDS.values(), *((ISTIO_GATEWAY,) if has_istiod else ()), INGRESS)
 
     async def run(self, sink: Sink) -> None:
         batcher = Batcher(sink)

@@ -11,6 +11,7 @@ from base64 import b64decode, b64encode
 from peerd.identity.ca_create import make_cluster_ca
 from peerd.identity.pem import read_certificates
 from peerd.model.keys import ISSUER
+from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.kube.kinds import SEGMENT
 from peerd.transport.tls import public_key_sha256
 from tests.support.apiserver import Request, crds
@@ -46,10 +47,26 @@ async def test_every_right_is_used_and_nothing_is_refused(new_api_server, two_ap
     assert [str(grant) for grant in rbac.unused(rbac.granted(), requests)] == []
 
 
+def _definition(kind):
+    """Return a CustomResourceDefinition without a schema. peerd watches only the kinds that exist."""
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    spec = {
+        "group": kind.group,
+        "scope": "Namespaced",
+        "names": {"kind": kind.name, "plural": kind.plural},
+        "versions": [{"name": kind.versions[0], "served": True, "storage": True, "schema": schema}],
+    }
+    approval = {"api-approved.kubernetes.io": "unapproved, only for a test"}
+    return kube_object(
+        "CustomResourceDefinition", f"{kind.plural}.{kind.group}", annotations=approval, spec=spec
+    )
+
+
 async def alone(api, mesh):
     """Start without a CA, on a server that cannot stream lists. The CRD of Segment is created only later."""
     segments = api.admin.get(kube_object("CustomResourceDefinition", f"{SEGMENT.plural}.{SEGMENT.group}"))
     api.admin.delete(segments)
+    await asyncio.to_thread(crds.install, api.admin, map(_definition, ATTACHED_KINDS.values()))
     flags = ("--gateway-image=peerd:test",)
     cluster = await mesh.add("alone", api, issuer=None, flags=flags)
     await cluster.until(lambda: api.admin.get(segments) is None, 30, "the end of Segments")

@@ -65,6 +65,7 @@ class Obstacles:
         self._explain_peers = explain_peers
         self._drops = drops
         self._mode = given.settings.mode
+        self._lacks_istiod = given.settings.lacks_istiod
         self._services = given.inputs.services
         # Only the rules in `_all` read numbers of endpoints, and so run whenever a Pod changes.
         self._lasting = engine.derive(
@@ -181,7 +182,9 @@ class Obstacles:
             )
             return problem(*_at_selector(scoped.info), names, scoped.info.object.namespace)
         fix = f"put a waypoint in front of the {scoped.info.source} ({keys.USE_WAYPOINT})"
-        if not self._mode.waypoints_know_names:
+        if self._lacks_istiod:
+            fix = f"run an istiod, with peerd in mode addon or split, and {fix}"
+        elif not self._mode.waypoints_know_names:
             fix = f"run peerd with --mode=addon or --mode=split and {fix}"
         if why is Outsider.MACHINE and (self._mode.serves_ztunnels or self._mode.has_mirrors):
             fix = f"connect them with `peerd machine`, or {fix}"

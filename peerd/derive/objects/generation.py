@@ -70,8 +70,9 @@ class Generation:
         self.takeovers: Collection[str, Takeover] = given.global_services.takeovers
 
     def without_istiod(self) -> None:
-        """Add only ServiceEntries. They record addresses and takeovers, and policies can refer to them."""
+        """Write only ServiceEntries. They record addresses and takeovers, and policies can refer to them."""
         self.tables.append(self._services.table)
+        self.diagnostics.append(OtherIngresses(self._engine, self._given, self._tables.exports).diagnostics)
 
     def for_addon(
         self, same_network_pods: Collection[tuple[str, str], Workload]

@@ -68,7 +68,9 @@ class OtherIngresses:
         self._ingresses = engine.index(
             "ingresses by backend", inputs.ingresses, lambda _key, each: each.services
         )
-        routes = engine.derive("routes of Gateways", inputs.attached, _route)
+        self._lacks_istiod = given.settings.lacks_istiod
+        attached = inputs.unapplied if self._lacks_istiod else inputs.attached
+        routes = engine.derive("routes of Gateways", attached, _route)
         self._routes = engine.index("routes of Gateways by Service", routes, lambda _key, to: to.services)
         pods = engine.distinct("running ingress controllers", (inputs.pods,), _controller_pods)
         self._pods = engine.index("ingress controllers by name", pods, lambda _key, each: [each.controller])
@@ -128,7 +130,8 @@ class OtherIngresses:
             owners.append(gateway_class.metadata)
         controller = controller_of_gateway(name)
         is_envoy = controller is not AGENTGATEWAY and any(word in name for word in _OF_ISTIO)
-        return None if is_envoy else controller, tuple(owners)
+        is_unserved = controller is AGENTGATEWAY and self._lacks_istiod  # which is reported by itself
+        return None if is_envoy or is_unserved else controller, tuple(owners)
 
     def _fix(self, ctx: Context, caller: _Caller, service: Service) -> str:
         """Return what the *caller* still needs to reach peers, or "" if it needs nothing or should not."""

@@ -5,6 +5,8 @@ authorization.py converts one AuthorizationPolicy, and peer_authentication.py co
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from msgspec.structs import replace
+
 from peerd.derive import labels
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -19,12 +21,12 @@ from peerd.derive.policy.peer_authentication import (
     refuse_plaintext,
     static_strict_policy,
 )
-from peerd.derive.policy.targets import selector_of
+from peerd.derive.policy.targets import is_dry_run, selector_of
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN, TrustDomains
 from peerd.derive.policy.unlisted_domains import accepted_domains
 from peerd.derive.problems import keyed, name_of
 from peerd.model.authorization import Authorization, PolicyScope
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.istio import AuthorizationPolicy, PeerAuthentication
@@ -122,6 +124,8 @@ class Policies:
         mesh = self._mesh.of(ctx)
         domains = ctx.get(self._domains, ONLY) or TrustDomains(mesh.identity_domain)
         record, problems = convert_policy(policy, mesh.config.root_namespace, domains)
+        if self._given.settings.lacks_istiod and policy.spec.action != "AUDIT" and not is_dry_run(policy):
+            problems = tuple(map(_without_envoys, problems))
         problems = (*problems, *_not_for_the_mesh(name_of("AuthorizationPolicy", policy), mesh))
         return PolicyInfo(record, selector_of(policy), problems)
 
@@ -171,6 +175,12 @@ class Policies:
             *self._inherited(ctx, namespace, root),
         )
         return (*sorted(names), *policies_of(namespace, all_labels, authentications, root))
+
+
+def _without_envoys(problem: Diagnostic) -> Diagnostic:
+    """Make it an error if ztunnel lets through what a policy refuses, since no Envoy steps in."""
+    opens = problem.code in {PolicyProblem.ActionNeedsWaypoint.code, PolicyProblem.DenyRuleNeedsWaypoint.code}
+    return replace(problem, severity=Level.ERROR) if opens else problem
 
 
 def _not_for_the_mesh(where: str, mesh: MeshFacts) -> tuple[Diagnostic, ...]:

@@ -44,6 +44,7 @@ class LeftOutPeers:
     """Says what the peers offer for a Service that has no local endpoint."""
 
     def __init__(self, engine: Engine, given: GivenNames, ranks: Ranks) -> None:
+        self._lacks_istiod = given.settings.lacks_istiod
         self._names = names = given.global_services
         self._views = given.inputs.views
         self._links = given.gateways.remote
@@ -114,7 +115,8 @@ class LeftOutPeers:
             who = parse_spiffe_id(identity)
             through = f"the waypoint {service.waypoint}" if service.waypoint else who.service_account
             cause = f"serves it through {through}, and the namespace {who.namespace} is not imported"
-            fix = f"{allow}, with all others that are imported; or run the same waypoint in this cluster"
+            fix = f"{allow}, with all others that are imported"
+            fix += "" if self._lacks_istiod else "; or run the same waypoint in this cluster"
         else:
             cause = "offers it with a segment, domain or trust domain that its link does not accept"
             fix = f"let an operator read the status of {gateway}, or run `peerd check`"

@@ -43,7 +43,7 @@ _TRAFFIC = (
     _kind("Telemetry", "telemetry.istio.io", "v1", "v1alpha1"),
 )
 ATTACHED_KINDS = {kind.name: kind for kind in (*_POLICIES, *_TRAFFIC)}
-"""peerd follows these kinds only in a cluster with an istiod."""
+"""peerd follows these kinds only on an API server. Without an istiod, it says that nothing applies them."""
 ISTIO_GATEWAY = Kind(
     "IstioGateway", SERVICE_ENTRY.group, SERVICE_ENTRY.versions, "gateways", True, Attached, optional=True
 )

@@ -96,7 +96,7 @@ NETWORK_POLICY = Kind(
     optional=True,
 )
 INGRESS = Kind("Ingress", "networking.k8s.io", ("v1",), "ingresses", True, ingress.Ingress, optional=True)
-"""peerd follows this kind only in a cluster with an istiod, so it is not among `KINDS`."""
+"""peerd follows this kind only on an API server, so it is not among `KINDS`."""
 
 KINDS: tuple[Kind, ...] = (
     NAMESPACE,

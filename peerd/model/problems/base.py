@@ -7,6 +7,9 @@ from peerd.model.diagnostic import Diagnostic, Level
 
 Arguments = TypeVarTuple("Arguments")
 
+OR_RUN_ISTIOD = "; or run an istiod, with peerd in mode addon or split"
+"""The end of a fix for a cluster without an istiod, if its owner may want what only Envoys can do."""
+
 
 class Area:
     """A group of problems. Its docstring is its heading in docs/reference/problems.md."""
@@ -24,7 +27,8 @@ class Problem(Generic[*Arguments]):
 
     *text* says what is wrong, and *fix* what to do. Both are templates for `str.format`. The type arguments
     are the types of their placeholders, in the order in which these first appear. *reason* is needed
-    only if a condition of its own shows the problem, under another word than the code.
+    only if a condition of its own shows the problem, under another word than the code. *without_istiod*
+    replaces a *fix* that needs an istiod in the clusters that have none. It has no placeholders.
 
     The other arguments are only for the reference, whose reader sees neither an object nor the values of the
     placeholders. *subject* stands before a *text* that begins with its verb. *means* and *remedy* replace a
@@ -34,9 +38,17 @@ class Problem(Generic[*Arguments]):
     severity: ClassVar[Level]
 
     def __init__(
-        self, text: str, fix: str, reason: str = "", *, subject: str = "", means: str = "", remedy: str = ""
+        self,
+        text: str,
+        fix: str,
+        reason: str = "",
+        *,
+        without_istiod: str = "",
+        subject: str = "",
+        means: str = "",
+        remedy: str = "",
     ) -> None:
-        self.text, self.fix, self.reason = text, fix, reason
+        self.text, self.fix, self.reason, self.without_istiod = text, fix, reason, without_istiod
         self.means, self.remedy = means or f"{subject} {text}".lstrip(), remedy or fix
         names = (name for _, name, _, _ in Formatter().parse(f"{text} {fix}") if name)
         self.placeholders = tuple(dict.fromkeys(names))

@@ -1,7 +1,7 @@
 """Problems of one call, which `peerd explain` and `peerd multicluster test` find."""
 
 from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS, USE_WAYPOINT
-from peerd.model.problems.base import Area, Error, Warn
+from peerd.model.problems.base import OR_RUN_ISTIOD, Area, Error, Warn
 from peerd.model.problems.network_policies import DROPS
 
 CHECK = "run `peerd check`"
@@ -58,6 +58,7 @@ class CallProblem(Area):
     PolicyWithoutWaypoint = Warn[str](
         "there is no waypoint, so nothing enforces AuthorizationPolicy {policies}",
         f"label the Service {USE_WAYPOINT}",
+        without_istiod=f"replace its targetRefs with a selector for the Pods{OR_RUN_ISTIOD}",
     )
     GatewayRefusesWaypoint = Error[str](
         "the gateway refuses the waypoint of {cluster} (waypoint-refused): its requests could go in a circle,"

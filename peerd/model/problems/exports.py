@@ -1,6 +1,6 @@
 """Problems that concern other clusters' calls to our services."""
 
-from peerd.model.problems.base import Area, Error, Info, Warn
+from peerd.model.problems.base import OR_RUN_ISTIOD, Area, Error, Info, Warn
 from peerd.model.problems.network_policies import ALLOW, DROPS
 
 _PIN = (
@@ -170,6 +170,7 @@ class ExportProblem(Area):
     ClusterNotLinked = Error[str](
         "left out, because no link has this cluster id: {clusters}",
         f"correct it, or add that cluster with `peerd join`; without `join`, {_PIN}",
+        without_istiod=f"correct it, or link that cluster: {_PIN}",
         subject="some listed clusters are",
     )
     ClusterNotPinned = Error[str](
@@ -208,6 +209,7 @@ class ExportProblem(Area):
     BridgeWithImporters = Error[()](
         "the bridge is closed: it cannot enforce this cluster's peering.peerd.io/importers",
         "put a waypoint in front of the Service",
+        without_istiod=f"move the callers to ambient, and remove the bridge{OR_RUN_ISTIOD}",
     )
     BridgePastPolicy = Error[str](
         "the bridge is closed: it would let callers past AuthorizationPolicy {policies}",

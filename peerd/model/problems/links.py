@@ -75,6 +75,7 @@ class LinkProblem(Area):
         "services like {service} get no calls: the account {account} answers for them, and its namespace"
         " {namespace} is not imported",
         "list that namespace here, with all others that you import; or run the same waypoint in this cluster",
+        without_istiod="list that namespace here, with all others that you import",
     )
     LinkOutdated = Warn[str, str](
         "{what_has_moved}",

@@ -51,6 +51,7 @@ class NameProblem(Area):
         "an ExternalName has no endpoints, so it cannot be global",
         "set solo.io/service-scope=global on a ServiceEntry for that host and give it a waypoint, or set"
         " solo.io/service-scope=cluster on this Service",
+        without_istiod="set solo.io/service-scope=cluster on this Service, and call that host directly",
     )
     ExternalNameDoesNotResolve = Error[str](
         "this ExternalName does not resolve: the cluster's DNS answers for it, and does not know {host}",

@@ -1,8 +1,9 @@
 """Problems of AuthorizationPolicies and PeerAuthentications."""
 
-from peerd.model.problems.base import Area, Error, Warn
+from peerd.model.problems.base import OR_RUN_ISTIOD, Area, Error, Warn
 
 _USE_A_WAYPOINT = "name the Service or Gateway in targetRefs and let a waypoint enforce the policy"
+_ONLY_CONNECTIONS = f"use only identities, addresses and ports in this rule{OR_RUN_ISTIOD}"
 
 
 class PolicyProblem(Area):
@@ -35,7 +36,11 @@ class PolicyProblem(Area):
         " address of our east-west gateway",
         "name callers by principals or namespaces, not by ipBlocks",
     )
-    ActionNeedsWaypoint = Warn[str]("ztunnel knows no action {action}", _USE_A_WAYPOINT)
+    ActionNeedsWaypoint = Warn[str](
+        "ztunnel knows no action {action}",
+        _USE_A_WAYPOINT,
+        without_istiod=f"use the action ALLOW or DENY{OR_RUN_ISTIOD}",
+    )
     SelectorEmpty = Warn[()](
         "is empty, so an istiod without the fix for GHSA-6v6w-3mxm-pq9g keeps the policy from ambient Pods",
         "remove the selector, or upgrade Istio",
@@ -49,13 +54,19 @@ class PolicyProblem(Area):
         "{word!r} is neither true nor false, so the policy is enforced", 'write "true" or "false"'
     )
     AllowRuleNeedsWaypoint = Warn[str](
-        "ztunnel cannot see {attributes}, so this ALLOW rule is left out", _USE_A_WAYPOINT
+        "ztunnel cannot see {attributes}, so this ALLOW rule is left out",
+        _USE_A_WAYPOINT,
+        without_istiod=_ONLY_CONNECTIONS,
     )
     DenyRuleNeedsWaypoint = Warn[str](
-        "ztunnel cannot see {attributes}, so this DENY rule never matches", _USE_A_WAYPOINT
+        "ztunnel cannot see {attributes}, so this DENY rule never matches",
+        _USE_A_WAYPOINT,
+        without_istiod=_ONLY_CONNECTIONS,
     )
     RulePartlyEnforced = Warn[str](
-        "ztunnel cannot see {attributes} and checks only the other attributes", _USE_A_WAYPOINT
+        "ztunnel cannot see {attributes} and checks only the other attributes",
+        _USE_A_WAYPOINT,
+        without_istiod=_ONLY_CONNECTIONS,
     )
     RulePortInvalid = Warn[str]("{value!r} is not a port and is left out", "write a number from 1 to 65535")
     RuleBlockInvalid = Warn[str](

@@ -87,6 +87,7 @@ class SteeringProblem(Area):
     SteeringBehindWaypoint = Warn[()](
         "takes no calls from ready Pods of this cluster, because the Service has a waypoint here",
         "split the requests with an HTTPRoute instead (docs/apps/steering.md#with-a-waypoint)",
+        without_istiod="remove the annotation, or the label istio.io/use-waypoint",
         subject="the annotation",
     )
     AllClustersDrained = Warn[str](

@@ -1,6 +1,6 @@
 """Problems of the objects that describe this cluster's own mesh."""
 
-from peerd.model.problems.base import Area, Error, Warn
+from peerd.model.problems.base import OR_RUN_ISTIOD, Area, Error, Warn
 
 
 class ServiceProblem(Area):
@@ -64,6 +64,7 @@ class ServiceProblem(Area):
     WaypointBypassed = Warn[str](
         "{cause}",
         "fix the label or the waypoint; until then, traffic bypasses the waypoint",
+        without_istiod=f"remove the label, or let it name the waypoint of another controller{OR_RUN_ISTIOD}",
         means="the waypoint that the label names does not exist, or cannot be used",
     )
     CanaryWaypointUnused = Warn[str](

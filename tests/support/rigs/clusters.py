@@ -21,8 +21,10 @@ from peerd.model.kube.attached import ATTACHED_KINDS, ISTIO_GATEWAY
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
+from peerd.model.problems.waypoints import WaypointProblem
 from peerd.publish.generated_manifests import manifest, written_weight
 from tests.support.builders import kube_objects
+from tests.support.oracles.advice import needs_istiod
 from tests.support.oracles.ztunnel_rules import world_violations
 from tests.support.rigs.worlds import Seen, finish
 
@@ -59,6 +61,15 @@ class Cluster(Seen):
             if not queue and self.world.idle:
                 break
         assert not self.violations(), self.violations()
+        if self.world.mesh.settings.lacks_istiod:
+            assert self.useless_fixes() == []
+
+    def useless_fixes(self):
+        """Return the problems whose fix needs an istiod. Those of a running waypoint do not count."""
+        useless = [each for each in self.diagnostics.values() if needs_istiod(each.fix)]
+        if useless and any(each.waypoint for each in self.addresses.values()):
+            return [each for each in useless if not WaypointProblem.has(each)]
+        return useless
 
     def violations(self):
         found = world_violations(self.addresses.values(), self.policies.values(), network=self.network)

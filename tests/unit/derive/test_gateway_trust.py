@@ -40,7 +40,7 @@ def test_a_tenants_gateway_does_nothing_and_says_which_setting_it_needs(class_na
     (problem,) = [
         each
         for each in seen.parts["diagnostics"].values()
-        if "Gateway" in each.object and each.code != "KeyOnWrongKind"
+        if "Gateway" in each.object and each.code not in {"KeyOnWrongKind", "GatewayNotServed"}
     ]
     assert (problem.object, problem.field) == ("Gateway/tenant/mine", "metadata.namespace")
     assert problem == Reported(

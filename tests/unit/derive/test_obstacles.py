@@ -142,9 +142,9 @@ ENTRY = {
         ([REVIEWS, OUTSIDE], "label the namespace istio.io/dataplane-mode=ambient"),
         ([REVIEWS, OUTSIDE, namespace("shop", AMBIENT)], "see why istio-cni"),
         ([REVIEWS, changed_pod(ambient=False, metadata=OPTED_OUT)], "remove their label"),
-        ([REVIEWS, changed_pod(ambient=False, spec={"hostNetwork": True})], "without hostNetwork, or put a"),
-        ([REVIEWS, make("WorkloadEntry", "vm", MACHINE)], "`peerd machine`, or put a waypoint"),
-        ([REVIEWS, sidecar("a", "reviews", "10.5.0.1")], "use ambient, or put a waypoint"),
+        ([REVIEWS, changed_pod(ambient=False, spec={"hostNetwork": True})], "without hostNetwork, or run an"),
+        ([REVIEWS, make("WorkloadEntry", "vm", MACHINE)], "`peerd machine`, or run an istiod"),
+        ([REVIEWS, sidecar("a", "reviews", "10.5.0.1")], "use ambient, or run an istiod"),
         ([make("ServiceEntry", "reviews", ENTRY, labels=GLOBAL)], "a waypoint in front of the ServiceEntry"),
     ],
 )
@@ -152,6 +152,11 @@ def test_the_advice_fits_the_endpoint(objects, fix):
     (problem,) = east(*objects).diagnostics.values()
     assert fix in problem.fix
     assert ("dataplane-mode=ambient" in problem.fix) is fix.startswith("label the namespace")
+
+
+def test_with_an_istiod_a_waypoint_is_advised():
+    cluster = east(REVIEWS, sidecar("a", "reviews", "10.5.0.1"), mode=RunMode.ADDON)
+    assert "use ambient, or put a waypoint" in obstacles(cluster)[0].fix
 
 
 def test_beside_istiod_a_waypoint_alone_is_not_advised():
