@@ -306,7 +306,7 @@ class Components:
             allowed=self.identity.authorisation.allowed,
             refusal=self.identity.authorisation.refusal,
             registry=self.registry,
-            debug=DebugTypes(self.registry, f"peerd-{self.instance}", debug_type),
+            debug=DebugTypes(self.registry, self.parts.pod or f"peerd-{self.instance}", debug_type),
             clock=self.parts.clock,
             check=self.gateways.check,
             ready=lambda: self._not_ready,

@@ -207,6 +207,7 @@ class Federation:
                 network=info.network,
                 software=__version__,
                 member=self._introduction,
+                pod=parts.pod,
             ),
             namespace=config.system_namespace,
             connect=lambda host, port: parts.network.connect(host, port, tls),

@@ -3,6 +3,7 @@
 `peerd serve` uses the real parts, and the simulation replaces them. All other code is the same.
 """
 
+import os
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from random import Random, SystemRandom
@@ -85,6 +86,8 @@ class Parts:
     """Returns the addresses of a host name. If this field is None, the system's resolver is used."""
     kube: "Kube | None" = None
     """The API server, if the objects come from one."""
+    pod: str = field(default_factory=lambda: os.environ.get("POD_NAME", ""))
+    """The name of the Pod in which this peerd runs, if it runs in one."""
     disk: Disk = field(default_factory=Disk)
     inventories: "tuple[Inventory, ...]" = ()
     memory_problems: Callable[[], tuple[Diagnostic, ...]] = tuple

@@ -219,6 +219,7 @@ async def test_proxy_status_shows_who_is_served_and_who_is_not(pair, tmp_path):
         ["east", "west-0", "3 (FSDS,SGDS,WDS)"],
         ["west", "east-0", "3 (FSDS,SGDS,WDS)"],
     ]
+    assert {row[0] for row in others if "FSDS" in row[4]} == {"east-0.istio-system", "west-0.istio-system"}
     done = await peerd("ps", "--context=east", "--fail-on=stale", "--all", config=config)
     assert [line.split()[0] for line in done.stdout.split("\n\n")[1].splitlines()] == [
         "CLUSTER",

@@ -123,7 +123,7 @@ class PeerSession:
 
     def _node(self) -> Node:
         # An Envoy node id has four parts. Its address part is unused. The Hello carries all other details.
-        name = f"{self._hello.instance}.{self._namespace}"
+        name = f"{self._hello.pod or self._hello.instance}.{self._namespace}"
         return Node(f"peerd~0.0.0.0~{name}~{self._hello.cluster}")
 
 
