@@ -43,13 +43,16 @@ class Pods:
 
     def _workload(self, ctx: Context, uid: str, pod: PodFacts) -> Workload | None:
         context = ctx.ask(self._endpoints.pod, pod.shape)
-        if not context.selected or self._reused.has_lost(ctx, pod):
+        if not context.selected:
             return None
         services = context.services
         if ctx.same(self._slices.of_pod) is not None:
             services = self._with_slices(ctx, pod, services)
         if (name := ctx.same(self._names)) is not None:
             services = self._endpoints.global_services.with_pod_name(ctx, services, name)
+        has_lost = self._reused.has_lost(ctx, pod)
+        if has_lost and pod.terminating:
+            services = ()  # some Services call unready Pods too, and these calls would reach the new owner
         hbone = pod.captured or context.speaks_hbone
         # The gateway calls a sidecar at any port. On the host's network, that would be a port of the node.
         opens_node = pod.host_network and context.sidecar and not self._rights.is_trusted(pod.shape.namespace)
@@ -77,7 +80,8 @@ class Pods:
             services,
             context.tunnel,
             ctx.get(self._localities, pod.node),
-            NetworkMode.HOST_NETWORK if pod.host_network else NetworkMode.STANDARD,
+            # ztunnel never finds a workload of this mode by its address.
+            NetworkMode.HOST_NETWORK if pod.host_network or has_lost else NetworkMode.STANDARD,
             None,  # capacity
             context.sidecar,
             Withheld.FOREIGN if opens_node else None,
@@ -110,6 +114,8 @@ class Pods:
         pod, workload = ctx.get(self._pods, reference.pod), ctx.get(self.wire, reference.pod)
         if pod is None or workload is None or not (services := self._services(ctx, pod, reference)):
             return {}
+        if pod.terminating and not pod.host_network and workload.network_mode is NetworkMode.HOST_NETWORK:
+            return {}  # it has lost its address
         uid = f"{self._cluster}//Service/{reference.namespace}/{reference.service}"
         uid += f"/{workload.namespace}/{workload.name}"
         # With this name and mode, ztunnel takes the copy neither for the Pod nor for the address's owner.

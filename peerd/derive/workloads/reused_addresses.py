@@ -2,6 +2,9 @@
 
 A Pod that hangs in Terminating, or whose node is lost, keeps its address in its status after the network has
 given that address away. ztunnel prefers the workload that speaks HBONE, so calls to the new owner would fail.
+
+This is only a guess: after a reboot, an older Pod may start with the address that a newer one still shows. So
+the former owner keeps its workload, without which its ztunnel would refuse each of its calls and DNS queries.
 """
 
 from collections.abc import Callable

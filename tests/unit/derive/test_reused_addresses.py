@@ -1,14 +1,17 @@
-"""An address that the network gave to a new owner is served for that owner alone."""
+"""An address that the network gave to a new owner leads to that owner, and no Pod loses its workload."""
 
 import json
 
 import pytest
 
 from peerd.derive.world import World
-from peerd.model.address import Workload
+from peerd.model.address import NetworkMode, Workload
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
+from peerd.model.mode import RunMode
+from tests.support.builders.kube_objects import service
+from tests.support.rigs.clusters import Cluster, put_all
 from tests.support.rigs.derived import changes, derive
 from tests.support.rigs.worlds import Seen, finish
 
@@ -28,8 +31,13 @@ def pod(name, day, state, *, addresses=("10.2.0.7",), host=False):
     )
 
 
+def workloads(seen):
+    return {each.name: each for each in seen.addresses.values() if isinstance(each, Workload)}
+
+
 def served(seen):
-    return sorted(each.name for each in seen.parts["addresses"].values() if isinstance(each, Workload))
+    """Return the Pods that ztunnel finds by their address."""
+    return sorted(name for name, each in workloads(seen).items() if each.network_mode is NetworkMode.STANDARD)
 
 
 NODE = """{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"},
@@ -40,7 +48,7 @@ CASES = {
     "stuck, and a Pod of the same age": ([pod("a", 1, "terminating"), pod("b", 1, "not ready")], ["b"]),
     "stuck, and an older Pod that restarted": ([pod("a", 2, "terminating"), pod("b", 1, "ready")], ["b"]),
     "stuck, and a newer Pod that ends too": ([pod("a", 1, "terminating"), pod("b", 2, "terminating")], ["b"]),
-    "stuck, and a new node": ([pod("a", 1, "terminating"), NODE, pod("b", 2, "ready", host=True)], ["b"]),
+    "stuck, and a new node": ([pod("a", 1, "terminating"), NODE, pod("b", 2, "ready", host=True)], []),
     "on a lost node": ([pod("a", 1, "not ready"), pod("b", 2, "not ready")], ["b"]),
     "on a lost node, and still called ready": ([pod("a", 1, "ready"), pod("b", 2, "ready")], ["b"]),
     "three owners": ([pod("a", 1, "terminating"), pod("b", 2, "not ready"), pod("c", 3, "ready")], ["c"]),
@@ -52,7 +60,7 @@ CASES = {
     "a Pod that drains alone": ([pod("a", 1, "terminating")], ["a"]),
     "Pods on the node's network": (
         [NODE, pod("a", 1, "terminating", host=True), pod("b", 2, "ready", host=True)],
-        ["a", "b"],
+        [],
     ),
 }
 
@@ -60,7 +68,22 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_who_is_served(case):
     objects, expected = CASES[case]
-    assert served(derive("\n---\n".join(objects))) == expected
+    seen = derive("\n---\n".join(objects))
+    assert served(seen) == expected
+    assert len(workloads(seen)) == len([each for each in objects if each != NODE])
+
+
+@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
+@pytest.mark.parametrize("state", ["ready", "not ready", "terminating"])
+def test_a_pod_that_seems_to_have_lost_its_address_stays_in_its_service_unless_it_ends(state, mode):
+    """After a reboot, the status of the newer Pod may be the outdated one."""
+    older = json.loads(pod("a", 1, state))
+    older["metadata"]["labels"] = {"app": "web"}
+    objects = put_all(older, json.loads(pod("b", 2, "ready")), service("web", namespace="a"))
+    east = Cluster("east", objects, mode=mode)
+    assert served(east) == ["b"]
+    members = [each.name for each in east.workloads_of("a/web.a.svc.cluster.local")]
+    assert members == ([] if state == "terminating" else ["a"])
 
 
 def test_the_former_owner_leaves_with_the_arrival_of_the_new_one_and_returns_without_it():
