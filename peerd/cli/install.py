@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import shlex
 import sys
 from collections.abc import Sequence
 from typing import IO, NoReturn
@@ -75,7 +76,7 @@ def install(
     if output and not generate:
         fail("--output: can be used only with --generate")
     try:
-        wanted, warnings = read_install_file(description.read(), mode or "")
+        wanted, warnings = read_install_file(description.read(), mode or "", sees_cluster=not output)
         text = gitops(wanted, output) if output else script.script(wanted, kubeconfig, context)
     except InvalidInstallFileError as error:
         *others, last = (f"{description.name}: {problem}" for problem in error.problems)
@@ -125,6 +126,9 @@ def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
             force = " To take over objects that others installed, write `onConflict: Force`."
             _stop([str(error)], _AGAIN + (force if is_taken else ""))
     say(f"Cluster {wanted.cluster} is {'ready' if patience else 'installed'}")
+    if wanted.implied.leaves_gateway:
+        where = f" --context {shlex.quote(tools.context)}" if tools.context else ""
+        say(f"Unless it has an east-west gateway, run `peerd multicluster expose{where}` next")
 
 
 def _stop(problems: Sequence[str], advice: str) -> NoReturn:

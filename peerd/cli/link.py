@@ -77,7 +77,8 @@ approve_root_option = partial(
     "--add-trust-domains",
     is_flag=True,
     help="Let clusters with one root and different trust domains call each other. This changes what some"
-    " policies mean: see docs/optional/trust-domains.md.",
+    " policies mean: see docs/optional/trust-domains.md. Standalone clusters whose trust domains are their"
+    " own names do not need it.",
 )
 @approve_root_option(
     help="Trust the other cluster's root that has this key, as `peerd certs show` prints it. That root can"

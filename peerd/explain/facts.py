@@ -131,7 +131,7 @@ def dig(tree: Tree | None, *path: str) -> Any:
     """Return a field of an object, or None if it is absent."""
     value: Any = tree
     for name in path:
-        value = None if value is None else value.get(name)
+        value = value.get(name) if isinstance(value, Mapping) else None
     return value
 
 

@@ -20,7 +20,7 @@ _HTTP_PORT = 15014
 EMERGENCY_STOP = (
     "to keep a cluster's calls at home while its peerd is down in mode addon, follow"
     " docs/platform/emergency-stop.md, which takes the Secret peerd-mirrors away from istiod; in mode"
-    " standalone, new Pods can call nothing until peerd is back"
+    " standalone, new Pods can call nothing until peerd is back (docs/platform/standalone.md)"
 )
 
 

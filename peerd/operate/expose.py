@@ -3,8 +3,9 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.kube.base import FORBIDDEN
-from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, resource_of
+from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, resource_of
 from peerd.model import keys
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube import kinds
@@ -117,16 +118,23 @@ async def expose(
     """Write the gateway, and wait until it has an address. Raises the same errors as `plan`."""
     overview, trees = await plan(cluster, namespace, service_type)
     metadata, key = trees[-1]["metadata"], key_of(trees[-1])
+    first = overview.gateway.namespace
+    is_second = bool(overview.gateway.addresses) and first != metadata["namespace"]
 
     def title(outcome: Applied) -> str:
-        first = f'Gateway {key} {outcome.verb} in cluster "{overview.cluster}" (network "{overview.network}")'
-        return "\n  ".join((first, *outcome.changes))
+        head = f'Gateway {key} {outcome.verb} in cluster "{overview.cluster}" (network "{overview.network}")'
+        return "\n  ".join((head, *outcome.changes))
 
     async def obstacle() -> str:
         gateway = await cluster.client.get(GATEWAY, metadata["namespace"], metadata["name"]) or {
             "metadata": {}
         }
-        if addresses := await _addresses(cluster, gateway):
+        if addresses := await _addresses(cluster, gateway, is_announced=not is_second):
+            if is_second:
+                say(
+                    f"The cluster also has a gateway in {first}. Peers learn only the addresses of"
+                    " that one, until you delete it"
+                )
             say(f"Its address is {' and '.join(addresses)}")
             return ""
         return f"Gateway {key} has no address yet: {_why(gateway)}"
@@ -135,11 +143,15 @@ async def expose(
     await carry_out_and_tell([*steps, Step("", [Wait(obstacle)])] if patience else steps, say, patience)
 
 
-async def _addresses(cluster: Cluster, gateway: Tree) -> list[str]:
-    if manifests.service_type(gateway) == "nodeport":
+async def _addresses(cluster: Cluster, gateway: Tree, *, is_announced: bool) -> list[str]:
+    if manifests.service_type(gateway) != "nodeport":
+        return [each["value"] for each in (gateway.get("status") or {}).get("addresses") or ()]
+    if is_announced:
         entrances = (await read_overview(cluster)).gateway.addresses
         return [f"{each.value}:{each.port}" for each in entrances]
-    return [each["value"] for each in (gateway.get("status") or {}).get("addresses") or ()]
+    service = await cluster.client.get(SERVICE, gateway["metadata"]["namespace"], gateway["metadata"]["name"])
+    ports = (each for each in (service["spec"]["ports"] if service else ()) if each["port"] == HBONE_PORT)
+    return [f"NODE:{each['nodePort']}, on each node" for each in ports if "nodePort" in each]
 
 
 def _why(gateway: Tree) -> str:

@@ -8,6 +8,7 @@ from peerd.model import keys
 from peerd.model.audience import KnownCluster
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import ISSUER
+from peerd.model.mode import RunMode
 from peerd.model.older_versions import renewal_takes_hours
 from peerd.model.record import Record
 from peerd.operate import card_links, manifests
@@ -108,9 +109,12 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     *far_side* is that cluster, if we have access to it. Even for a one-way link, it must trust *side*.
     """
     check(side, card)
-    additions = plan_trust(side, of_card(card), wanted.consent)
-    if far_side is not None and wanted.consent != Consent():
-        additions += plan_trust(far_side, of_overview(side.overview), wanted.consent)
+    consent = wanted.consent
+    if far_side is not None and all(map(_has_domain_of_its_name, (side, far_side))):
+        consent = Consent(domains=True, roots=consent.roots)
+    additions = plan_trust(side, of_card(card), consent)
+    if far_side is not None and consent != Consent():
+        additions += plan_trust(far_side, of_overview(side.overview), consent)
     for addition in additions:
         await check_policies(addition)
     card, present = await _gateway_and_link(side, card, wanted.namespace, far_side)
@@ -145,6 +149,11 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     exists = present is not None or await side.cluster.client.get(NAMESPACE, "", namespace) is not None
     trees = (gateway,) if exists else (manifests.namespace(namespace), gateway)
     return PlannedLink(side, card, trees, additions, tuple(summary), replaced)
+
+
+def _has_domain_of_its_name(side: Side) -> bool:
+    """Return whether a cluster is as a ServiceMeshController makes it. Its links always need the list."""
+    return side.overview.mode == RunMode.STANDALONE and side.overview.trust_domain == side.name
 
 
 def _choices_of(link: Link) -> dict[str, str]:

@@ -85,17 +85,23 @@ class Link(Record, frozen=True):
         return self.key
 
 
-def find_links(gateways: Iterable[Tree], rows: Mapping[str, dict[str, PeerRow]]) -> tuple[Link, ...]:
+def find_links(
+    gateways: Iterable[Tree], rows: Mapping[str, dict[str, PeerRow]], owners: Mapping[str, str] | None = None
+) -> tuple[Link, ...]:
     """Return the links among *gateways*. *rows* maps each link's `<namespace>/<name>` to `Link.rows`.
 
-    If a link has no cluster label, its cluster is the one that peerd found at the link's address.
+    If a link has no cluster label, its cluster is the one that peerd found at the link's address. If peerd
+    has never connected there, *owners* may know the cluster whose gateway has that address.
     """
     links = []
     for tree in gateways:
         if tree["spec"]["gatewayClassName"] == REMOTE_CLASS:
             own_rows = rows.get(key_of(tree), {})
             cluster = label(tree, keys.CLUSTER) or next((row.cluster for row in own_rows.values()), "")
-            links.append(Link(tree, cluster, own_rows))
+            at_address = (
+                (owners or {}).get(each.get("value")) for each in tree["spec"].get("addresses") or ()
+            )
+            links.append(Link(tree, cluster or next(filter(None, at_address), ""), own_rows))
     return tuple(links)
 
 

@@ -325,6 +325,19 @@ async def test_gateway_behind_node_ports_is_linked_by_nodes_and_ports(pair, tmp_
         await asyncio.gather(control.close(), data.close())
 
 
+async def test_a_second_gateway_is_named_with_its_own_node_port(pair, tmp_path):
+    _, west = pair
+    config = write_kubeconfig(tmp_path / "config", {"west": west.api})
+    words = "multicluster", "expose", "--context=west", "--service-type=nodeport"
+    await peerd(*words, "--namespace=istio-system", config=config)
+    *_, note, address = (await peerd(*words, "--namespace=istio-eastwest", config=config)).stdout.splitlines()
+    services = west.api.admin.items("v1", "Service")
+    (service,) = (each for each in services if each["metadata"]["namespace"] == "istio-eastwest")
+    ports = {each["port"]: each["nodePort"] for each in service["spec"]["ports"]}
+    assert address == f"Its address is NODE:{ports[15008]}, on each node"
+    assert "also has a gateway in istio-system" in note
+
+
 async def test_the_documented_rights_are_enough_and_all_needed(pair, tmp_path):
     """The commands run under an account that has only the ClusterRole of the manual."""
     role = cluster_role("peerd-operator")

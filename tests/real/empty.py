@@ -14,7 +14,7 @@ from tests.real.operators import NEW_IMAGE
 
 EMPTY = [each for each in os.environ.get("PEERD_TEST_EMPTY", "").split(",") if each]
 RELEASES = ("peering", "peerd", "ztunnel", "istio-cni", "istiod", "istiod-blue", "istio-base")
-NAMESPACES = ("sample", NAMESPACE, "istio-system", "mesh")
+NAMESPACES = ("sample", NAMESPACE, "istio-system", "istio-eastwest", "mesh")
 NEEDS_EMPTY = [
     pytest.mark.timeout(1800),
     pytest.mark.skipif(not EMPTY, reason="needs two empty clusters: make test-real EMPTY=a,b NEW_IMAGE=…"),

@@ -108,7 +108,7 @@ class CheckProblem(Area):
         "{command}",
         means="the east-west gateway is not ready, or has no address",
         remedy="read the Events of the Gateway and its Service; without load balancers, use `peerd join"
-        " --node-ports`",
+        " --node-ports` or `peerd multicluster expose --service-type nodeport`",
     )
     PeerDisconnected = Error[str, str, str](
         "Disconnected from {peer} (address: {address})",

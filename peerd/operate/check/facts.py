@@ -2,9 +2,12 @@
 
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import pairwise
 from typing import Any, TypeVar
+
+from msgspec.structs import replace
 
 from peerd.model.diagnostic import UNLISTED, Diagnostic
 from peerd.model.kube.gateway import entrance_classes
@@ -95,6 +98,7 @@ class ClusterFacts(Record, frozen=True):
     problem: str = ""
     ignored: dict[str, tuple[Tree, ...]] = {}
     remote_secrets: tuple[str, ...] = ()  # `<namespace>/<name>` of those that an istiod says it reads
+    gateway_owners: dict[str, str] = {}  # the checked clusters, by the addresses of their gateways
 
     def items(self, name: str) -> tuple[Tree, ...]:
         """Return the objects of the query *name*; raises UnknownError if they were not read."""
@@ -204,7 +208,7 @@ class ClusterFacts(Record, frozen=True):
         for replica in self.replicas:
             for row in replica.page(PEERS) or ():
                 rows.setdefault(row.gateway, {})[replica.name] = row
-        return find_links(self.items("gateways"), rows)
+        return find_links(self.items("gateways"), rows, self.gateway_owners)
 
     @property
     def gateways(self) -> tuple[Tree, ...]:
@@ -278,6 +282,23 @@ class Mesh(Record, frozen=True):
         """Return the facts of the cluster with this id, or None if no reachable context has that id."""
         known = (each for each in self.clusters if not each.problem and cluster)
         return next((each for each in known if each.name == cluster), None)
+
+
+def with_gateway_owners(clusters: Sequence[ClusterFacts]) -> tuple[ClusterFacts, ...]:
+    """Tell each cluster whose gateway has which address, so that a link without a label finds its cluster."""
+    owners: dict[str, set[str]] = {}
+    for here in clusters:
+        with suppress(UnknownError):
+            written = (
+                at for tree in here.gateways for at in (tree.get("status") or {}).get("addresses") or ()
+            )
+            for address in (
+                *(at["value"] for at in written),
+                *(at.value for at in here.overview.gateway.addresses),
+            ):
+                owners.setdefault(address, set()).add(here.name)
+    single = {address: name for address, (name, *others) in owners.items() if not others}
+    return tuple(replace(here, gateway_owners=single) for here in clusters)
 
 
 def containers(tree: Tree) -> Iterator[Tree]:

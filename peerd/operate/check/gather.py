@@ -18,7 +18,14 @@ from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube import kinds
 from peerd.model.kube.gateway import EAST_WEST_CLASSES, REMOTE_CLASS
 from peerd.model.record import Record
-from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh, ReplicaFacts, UnknownError
+from peerd.operate.check.facts import (
+    AFFECTED_NAMES,
+    ClusterFacts,
+    Mesh,
+    ReplicaFacts,
+    UnknownError,
+    with_gateway_owners,
+)
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import (
     NoSuchPageError,
@@ -79,7 +86,7 @@ QUERIES = {
 
 async def gather_all(clusters: Sequence[Cluster], *, precheck: bool, probes: bool) -> Mesh:
     facts = await asyncio.gather(*(gather(cluster, probes=probes) for cluster in clusters))
-    return Mesh(tuple(facts), precheck)
+    return Mesh(with_gateway_owners(facts), precheck)
 
 
 async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:

@@ -2,6 +2,7 @@
 
 import shlex
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 
 from msgspec.structs import replace
@@ -55,6 +56,12 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
         None,
     )
     addresses = _entrances(here, tree)
+    if refused is None and (other := _announced_instead(here, tree)):
+        state = f"has node ports that no peer learns, because the gateway in {other} is older"
+        problem = CheckProblem.GatewayNotReady(
+            f"Gateway/{key_of(tree)}", "spec", key_of(tree), state, "delete one of the two gateways"
+        )
+        return found(problem.as_warning())
     if refused is None and addresses:
         return Finding(
             Level.OK, f"{key_of(tree)} available at {', '.join(addresses)}", f"Gateway/{key_of(tree)}"
@@ -72,6 +79,20 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
         since=str(refused.get("lastTransitionTime") or ""),
         works="calls from this cluster to others",
     )
+
+
+def _announced_instead(here: ClusterFacts, tree: Tree) -> str:
+    """Return the namespace of the gateway whose addresses peers learn in place of these node ports, or ""."""
+    with suppress(UnknownError):
+        announced = here.overview.gateway
+        has_node_ports = annotation(tree, SERVICE_TYPE.name).lower() == "nodeport"
+        if (
+            has_node_ports
+            and announced.addresses
+            and announced.namespace not in {"", tree["metadata"]["namespace"]}
+        ):
+            return announced.namespace
+    return ""
 
 
 def _entrances(here: ClusterFacts, tree: Tree) -> list[str]:

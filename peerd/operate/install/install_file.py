@@ -5,8 +5,9 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from msgspec.structs import force_setattr
+from msgspec.structs import force_setattr, replace
 
+from peerd.explain.facts import dig
 from peerd.model import forms
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_yaml
 from peerd.model.forms import ConfigError, Form
@@ -14,6 +15,7 @@ from peerd.model.istio_faults import numbers
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.operate.check.istio_releases import RECOMMENDED, support_warnings
+from peerd.operate.install.implied import AUTOMATIC, Implied, asks_for_automatic_links
 from peerd.operate.install.versions import istio_warnings
 
 KIND = "ServiceMeshController"
@@ -67,6 +69,7 @@ class InstallFile(Record, frozen=True):
     """The `host:port` of an external CA. Empty: peerd signs, or in modes addon and beside istiod."""
     values: Mapping[str, Any] = {}
     """More values, by release."""
+    implied: Implied = Implied()
 
     def __post_init__(self) -> None:
         force_setattr(self, "mode", RunMode(self.mode or RunMode.STANDALONE))
@@ -182,13 +185,19 @@ _NEEDED = {
 }
 
 
-def read_install_file(raw: bytes, mode: str = "") -> tuple[InstallFile, tuple[str, ...]]:
-    """Return the install file and its warnings; raises InvalidInstallFileError. *mode* overrides the file."""
+def read_install_file(
+    raw: bytes, mode: str = "", *, sees_cluster: bool = True
+) -> tuple[InstallFile, tuple[str, ...]]:
+    """Return the install file and its warnings; raises InvalidInstallFileError. *mode* overrides the file.
+
+    The objects of a GitOps tool cannot tell a first installation from an upgrade. So without *sees_cluster*,
+    the file implies nothing.
+    """
     try:
         documents = [each for each in read_yaml(raw) if each is not None]
     except UnreadableFileError as error:
         raise InvalidInstallFileError(str(error)) from error
-    reader = _Reader()
+    reader = _Reader(sees_cluster=sees_cluster)
     spec = reader.choose(documents)
     if mode:
         spec = {**spec, "mode": mode}
@@ -199,7 +208,9 @@ def read_install_file(raw: bytes, mode: str = "") -> tuple[InstallFile, tuple[st
 
 
 class _Reader:
-    def __init__(self) -> None:
+    def __init__(self, *, sees_cluster: bool) -> None:
+        self._sees_cluster = sees_cluster
+        self._others: list[dict[Any, Any]] = []
         self.problems: list[str] = []
         self.warnings: list[str] = []
         self._is_theirs = False
@@ -216,11 +227,7 @@ class _Reader:
             raise InvalidInstallFileError(
                 f"{problem}; write one, with the fields cluster, network and version"
             )
-        for other in (each for each in trees if each not in theirs + plain):
-            name = _mapping(other.get("metadata")).get("name", "")
-            self.warnings.append(
-                f"{other['kind']} {name}: is not read; write Helm values of a release under `values`"
-            )
+        self._others = [each for each in trees if each not in theirs + plain]
         (tree,) = theirs + plain
         if plain and "spec" not in tree:
             return tree
@@ -279,9 +286,38 @@ class _Reader:
         self.problems += _written_twice("values", fields["values"])
         wanted = InstallFile(**fields)
         self.problems += _ca_conflicts(wanted)
+        if self._is_theirs and self._sees_cluster and wanted.mode is RunMode.STANDALONE:
+            wanted = replace(wanted, implied=self._implied(wanted, given))
         if not self.problems:
-            self.warnings += self._doubts(wanted, given)
+            self.warnings = [*self._unread(wanted), *self.warnings, *self._doubts(wanted, given)]
         return wanted
+
+    def _implied(self, wanted: InstallFile, given: dict[str, Any]) -> Implied:
+        is_automatic = any(map(asks_for_automatic_links, self._others))
+        is_written = "trustDomain" in given or dig(wanted.values, "peerd", "meshConfig", "trustDomain")
+        # Only peerd's own CA lets calls cross trust domains, and an automatic link adds none to the list.
+        must_share = wanted.ca_address or (is_automatic and not wanted.trusted_domains)
+        domain = "" if is_written or must_share else wanted.cluster
+        linked = dict.fromkeys((domain or wanted.trust_domain, *(wanted.trusted_domains or ())))
+        # These settings reach only a gateway that the chart makes.
+        describes_gateway = (
+            "peering" in wanted.values or wanted.pull_secrets or wanted.platform == "openshift"
+        )
+        return Implied(
+            trust_domain=domain,
+            has_gateway_namespace=True,
+            leaves_gateway=not describes_gateway,
+            linked_domains=tuple(linked) if is_automatic else (),
+        )
+
+    def _unread(self, wanted: InstallFile) -> Iterator[str]:
+        for other in self._others:
+            is_used = wanted.implied.linked_domains and asks_for_automatic_links(other)
+            what = (
+                f"only {AUTOMATIC} is read, and only at the first installation" if is_used else "is not read"
+            )
+            name = _mapping(other.get("metadata")).get("name", "")
+            yield f"{other['kind']} {name}: {what}; write Helm values of a release under `values`"
 
     def _fields(self, tree: dict[Any, Any], group: str = "") -> Iterator[tuple[str, Any]]:
         for key, value in tree.items():
@@ -344,8 +380,31 @@ class _Reader:
                 " ingress gateways or sidecars. To have them, add --mode addon"
                 f" ({_MIGRATION}#from-solo-enterprise-for-istio)"
             )
+        yield from self._doubts_of_trust(wanted, given)
+        own = wanted.values.get("peerd")
+        if wanted.mode.has_istiod and isinstance(own, dict) and own.get("meshConfig"):
+            yield "values.peerd.meshConfig: has no effect with an istiod; move it to values.istiod.meshConfig"
+        if "repository.secrets" in given:
+            yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
+        if given.get("trafficCaptureMode") == "InitContainer":
+            yield "trafficCaptureMode InitContainer: has no meaning for peerd; istio-cni captures the traffic"
+        if wanted.hub.endswith(("/ztunnel", "/pilot", "/install-cni", "/proxyv2")):
+            yield f"image.repository {wanted.hub}: the charts add each image's name; remove the last part"
+        for name in ("repository.url", "peerd.charts"):
+            if re.match(r"[\w-]+(\.[\w-]+)*\.[a-z]+[:/]", given.get(name, "")):
+                yield f"{name} {given[name]}: is read as a directory; for a server, add oci:// or https://"
+        if not wanted.image:
+            yield "peerd.image: is not set; name the image that you built, like registry.example.com/peerd"
+
+    def _doubts_of_trust(self, wanted: InstallFile, given: dict[str, Any]) -> Iterator[str]:
         others = set(wanted.trusted_domains or ()) - {wanted.trust_domain}
-        if "trustDomain" not in given and self._is_theirs:
+        if wanted.implied.trust_domain:
+            if not set(wanted.trusted_domains or ()) - {wanted.cluster}:
+                yield (
+                    f"trustedDomains: is not set, and a new cluster gets the trust domain {wanted.cluster}."
+                    " List the names of all clusters there, or restart the ztunnels after each new link"
+                )
+        elif "trustDomain" not in given and self._is_theirs:
             advice = (
                 "For a trust domain of its own, set trustDomain and trustedDomains"
                 if wanted.mode.serves_ztunnels
@@ -364,20 +423,6 @@ class _Reader:
             yield "trustedDomains: in this mode istiod signs, so this cluster cannot call their Pods"
         elif others and wanted.ca_address:
             yield "trustedDomains: the CA at caAddress signs, so this cluster cannot call their Pods"
-        own = wanted.values.get("peerd")
-        if wanted.mode.has_istiod and isinstance(own, dict) and own.get("meshConfig"):
-            yield "values.peerd.meshConfig: has no effect with an istiod; move it to values.istiod.meshConfig"
-        if "repository.secrets" in given:
-            yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
-        if given.get("trafficCaptureMode") == "InitContainer":
-            yield "trafficCaptureMode InitContainer: has no meaning for peerd; istio-cni captures the traffic"
-        if wanted.hub.endswith(("/ztunnel", "/pilot", "/install-cni", "/proxyv2")):
-            yield f"image.repository {wanted.hub}: the charts add each image's name; remove the last part"
-        for name in ("repository.url", "peerd.charts"):
-            if re.match(r"[\w-]+(\.[\w-]+)*\.[a-z]+[:/]", given.get(name, "")):
-                yield f"{name} {given[name]}: is read as a directory; for a server, add oci:// or https://"
-        if not wanted.image:
-            yield "peerd.image: is not set; name the image that you built, like registry.example.com/peerd"
 
 
 def _mapping(value: Any) -> dict[Any, Any]:

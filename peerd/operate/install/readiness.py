@@ -84,7 +84,7 @@ def _command(release: Release, tools: Tools) -> str:
     gateway = release.values["eastwest"]
     name = shlex.quote(str(gateway.get("name", "istio-eastwest")))
     wait = f"{tools.kubectl} wait {GATEWAYS} {name} --for condition=Programmed {where}\n"
-    return wait if gateway["create"] else ""
+    return wait if gateway.get("create") else ""
 
 
 def _look(awaited: Sequence[Release], tools: Tools) -> Iterator[Unready]:

@@ -170,7 +170,7 @@ class _Plan:
             "caAddress": wanted.ca_address,
             "revision": wanted.revision,
         }
-        if not wanted.mode.has_istiod:
+        if not wanted.mode.has_istiod and not wanted.implied.trust_domain:
             values["meshConfig"] = {"trustDomain": wanted.trust_domain}
         if wanted.trusted_domains is not None:
             values["trustedDomains"] = list(wanted.trusted_domains)
@@ -196,7 +196,9 @@ class _Plan:
         deployment: Values = {"replicas": self._scale.gateways}
         if self._wanted.pull_secrets:
             deployment["imagePullSecrets"] = [{"name": name} for name in self._wanted.pull_secrets]
-        scale = {"create": True, "deployment": deployment, **self._user}
+        # Without this value, a new release has no gateway, and an installed one keeps its own.
+        create = {} if self._wanted.implied.leaves_gateway else {"create": True}
+        scale = {**create, "deployment": deployment, **self._user}
         return self._ours(
             "peering", "The gateway for other clusters", {"eastwest": values}, {"eastwest": scale}
         )

@@ -7,6 +7,7 @@ from typing import Any
 from peerd import __version__
 from peerd.model import keys
 from peerd.operate.install import readiness
+from peerd.operate.install.implied import GATEWAY_NAMESPACE
 from peerd.operate.install.install_file import GATEWAY_API, OLDER_GATEWAY_API, InstallFile
 from peerd.operate.install.releases import releases
 from peerd.operate.plan import shell
@@ -41,6 +42,8 @@ def steps(wanted: InstallFile, tools: Tools, *, waits: bool = True) -> Iterator[
     apply = f"{tools.kubectl} apply --server-side"
     namespaces: dict[str, dict[str, Any]] = {each.namespace: {} for each in planned}
     namespaces.pop("kube-system", None)
+    if wanted.implied.has_gateway_namespace:
+        namespaces[GATEWAY_NAMESPACE] = {}
     namespaces[wanted.namespace] = {"labels": {keys.NETWORK: wanted.network}}
     force = " --force-conflicts" if wanted.takes_ownership else ""
     for name, metadata in namespaces.items():
@@ -60,8 +63,20 @@ def steps(wanted: InstallFile, tools: Tools, *, waits: bool = True) -> Iterator[
 
 
 def release_step(wanted: InstallFile, release: Release, tools: Tools) -> Step:
-    upgrade = Upgrade(tools, release, chart(wanted, release), wanted.takes_ownership)
+    flags = _first_flags(wanted, release, tools) if release.name == "peerd" else ""
+    upgrade = Upgrade(tools, release, chart(wanted, release), wanted.takes_ownership, more_flags=flags)
     return Step(f"{release.purpose} (release {release.name})", [upgrade])
+
+
+def _first_flags(wanted: InstallFile, release: Release, tools: Tools) -> str:
+    """Return the commands that choose the implied values, unless an istiod or a standalone peerd runs."""
+    words = [word for each in wanted.implied.assignments(release.values) for word in ("--set-string", each)]
+    if not words:
+        return ""
+    return (
+        f"running=$({tools.kubectl} get deployments --all-namespaces --selector app=istiod --output name)\n"
+        f'if [ -z "$running" ]; then set -- {shlex.join(words)}; else set --; fi\n'
+    )
 
 
 def _commands(title: str, commands: str) -> Step:

@@ -77,8 +77,9 @@ def commands(action: Upgrade | Shell | Wait) -> str:
 def helm_upgrade(action: Upgrade, flags: str = "") -> str:
     release = action.release
     flags += " --take-ownership" if action.takes_ownership else ""
+    flags += ' "$@"' if action.more_flags else ""
     return (
-        f"{action.tools.helm} upgrade --install {release.name} {action.chart} \\\n"
+        f"{action.more_flags}{action.tools.helm} upgrade --install {release.name} {action.chart} \\\n"
         f"  --namespace {release.namespace} $manner{flags} --values - {inline(release.values)}"
     )
 

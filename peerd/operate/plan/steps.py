@@ -60,6 +60,8 @@ class Upgrade(Record, frozen=True):
     """Otherwise the installed release keeps the values that `release` lacks."""
     try_later: Callable[[Sequence[Tree]], Awaitable[list[str]]] | None = None
     """For a dry run: takes the release's objects, and returns the refusals of those that follow from them."""
+    more_flags: str = ""
+    """Shell commands that leave more flags for helm in `$@`."""
 
 
 class Shell(Record, frozen=True):

@@ -47,8 +47,8 @@ class Hello(Record, frozen=True):
     the replica's newest stream replaces its older streams. An empty `segment` is the default segment. If the
     server is on the same `network` as the dialler, the server also sends its workloads. `member` tells the
     server how to link back to the dialler. It is None if the dialler does not link automatically.
-    `has_pin` says that the dialler's link pins the server's CA. `pod` is not in the metadata: it goes into the
-    node id, which the server shows to istioctl.
+    `has_pin` says that the dialler's link pins the server's CA. `pod` is not in the metadata: it goes into
+    the node id, which the server shows to istioctl.
     """
 
     cluster: str

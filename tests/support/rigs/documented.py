@@ -42,6 +42,17 @@ RUN_BY = {
         for heading in _STANDALONE
     },
     **{
+        ("docs/platform/service-mesh-controller.md", heading): "tests/real/test_service_mesh_controller.py"
+        for heading in (
+            "Install the clusters",
+            "Make the gateways",
+            "Write the links",
+            "Or let peerd write them",
+            "Check the mesh",
+        )
+    },
+    ("docs/platform/standalone.md", "Take a cluster out"): "tests/real/test_service_mesh_controller.py",
+    **{
         ("docs/platform/replace-a-cluster.md", heading): "tests/real/joined/test_replace_cluster.py"
         for heading in (
             "Join the new cluster drained",

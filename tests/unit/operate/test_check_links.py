@@ -7,7 +7,7 @@ from peerd.model.diagnostic import Level
 from peerd.model.problems.links import LinkProblem
 from peerd.operate.check import links
 from peerd.operate.check.catalogue import CHECKS
-from peerd.operate.check.facts import UnknownError
+from peerd.operate.check.facts import UnknownError, with_gateway_owners
 from peerd.publish.service_conditions import FEDERATED
 from tests.support.builders.checked_facts import (
     HOURS_AGO,
@@ -148,7 +148,7 @@ def test_a_gateway_without_an_address_is_an_error_and_a_node_port_is_fine():
     )
     nodes = east_west("east", **{"peering.solo.io/data-plane-service-type": "nodeport"})
     entrance = {"type": "IPAddress", "value": "10.0.0.1", "port": 31008, "controlPort": 31012}
-    page = overview("east", gateway={"addresses": [entrance]})
+    page = overview("east", gateway={"namespace": "istio-system", "addresses": [entrance]})
     here = cluster("east", gateways=(nodes,), replicas=(replica("east", overview=page),))
     (line,) = lines(links.gateway, here)
     assert line.findings[0].text == "istio-system/istio-eastwest available at 10.0.0.1:31008"
@@ -252,3 +252,20 @@ def test_a_link_without_a_gateway_address_is_an_error():
     east = cluster("east", "west")
     east.replicas[0].probes["istio-system/west"]["dataPlane"] = []
     assert one(lines(links.data, east))[1].code == "NoAddressToDial"
+
+
+def test_node_ports_that_no_peer_learns_are_not_shown_with_the_addresses_of_another_gateway():
+    nodes = east_west("east", **{"peering.solo.io/data-plane-service-type": "nodeport"})
+    entrance = {"type": "IPAddress", "value": "203.0.113.9", "port": 15008, "controlPort": 15012}
+    page = overview("east", gateway={"namespace": "istio-eastwest", "addresses": [entrance]})
+    here = cluster("east", gateways=(nodes,), replicas=(replica("east", overview=page),))
+    _, finding = one(lines(links.gateway, here))
+    assert (finding.code, finding.level) == ("GatewayNotReady", Level.WARNING)
+    assert "istio-eastwest is older" in finding.text
+
+
+@pytest.mark.parametrize(("others", "found"), [(["west"], "west"), (["west", "north"], ""), ([], "")])
+def test_a_link_without_a_label_leads_to_the_one_cluster_that_has_its_address(others, found):
+    here = cluster("east", gateways=(link("written", address="203.0.113.9"),))
+    here, *_ = with_gateway_owners([here, *map(cluster, others)])
+    assert [each.cluster for each in here.links] == [found]

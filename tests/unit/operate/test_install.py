@@ -4,11 +4,13 @@ import json
 import os
 import subprocess
 import sys
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 import yaml
 
+from peerd.operate.install.implied import Implied
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.install.script import script
@@ -70,11 +72,11 @@ def test_a_value_is_read_as_people_type_it(field, typed, meant, monkeypatch):
 @pytest.mark.parametrize("text", [THEIRS, SAVED])
 def test_a_service_mesh_controller_is_read_as_it_is(text):
     wanted, warnings = read_install_file(text.encode())
-    assert wanted == InstallFile("cluster1", "cluster1", "1.27.8")
+    assert wanted == InstallFile("cluster1", "cluster1", "1.27.8", implied=Implied("cluster1", True, True))
     assert [each.partition(":")[0] for each in warnings] == [
         "version 1.27.8",
         "mode",
-        "trustDomain",
+        "trustedDomains",
         "peerd.image",
     ]
 
@@ -311,6 +313,7 @@ import json, os, sys
 text = sys.stdin.read() if "-" in sys.argv else ""
 with open(os.environ["TOLD"], "a") as file:
     print(json.dumps([sys.argv[1:], text]), file=file)
+print(os.environ.get("RUNNING", "") if "app=istiod" in sys.argv else "", end="")
 sys.exit("secret" in sys.argv and "get" in sys.argv)
 """
 
@@ -348,3 +351,78 @@ def test_the_shell_gives_every_text_to_helm_as_it_is(tmp_path):
         if words[0] not in {"show", "version"}
     )
     assert sorted(path.name for path in tmp_path.iterdir()) == ["helm", "kubectl", "log"]
+
+
+AUTOMATIC = """
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: gloo-extensions-config}
+data:
+  values.istiod: 'env: {PEERING_AUTOMATIC_LOCAL_GATEWAY: "true"}'
+"""
+BOTH = "  trustedDomains: [cluster1, cluster2]\n"
+OWN_DOMAIN, NAMESPACES = "meshConfig.trustDomain=cluster1", "gateways.namespaces={istio-eastwest}"
+
+
+def given_to_helm(tmp_path, text, mode="", running=""):
+    """Run the script. Return what helm gets by flags for peerd, and the values of each release."""
+    for name in ("helm", "kubectl"):
+        (tmp_path / name).write_text(_TOOL.format(python=f"{sys.executable} -S"))
+        (tmp_path / name).chmod(0o755)
+    log = tmp_path / "log"
+    variables = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "TOLD": str(log), "charts": "/charts"}
+    wanted, _ = read_install_file(text.encode(), mode)
+    subprocess.run(["sh", "-c", script(wanted)], env=variables | {"RUNNING": running}, check=True)
+    calls = [call for call in map(json.loads, log.read_text().splitlines()) if "--install" in call[0]]
+    flags = [value for words, _ in calls for flag, value in pairwise(words) if flag == "--set-string"]
+    return flags, {words[words.index("--install") + 1]: yaml.safe_load(text) for words, text in calls}
+
+
+@pytest.mark.parametrize(
+    ("more", "flags"),
+    [
+        ("", [OWN_DOMAIN, NAMESPACES]),
+        ("  trustDomain: cluster.local", [NAMESPACES]),
+        ("  values: {peerd: {gateways: {namespaces: [edge]}}}", [OWN_DOMAIN]),
+        (AUTOMATIC, [NAMESPACES, "settings.linking=automatic", "settings.linking-allow={*=cluster.local}"]),
+        (
+            BOTH + AUTOMATIC,
+            [
+                OWN_DOMAIN,
+                NAMESPACES,
+                "settings.linking=automatic",
+                "settings.linking-allow={*=cluster1,*=cluster2}",
+            ],
+        ),
+    ],
+)
+def test_a_service_mesh_controller_gives_a_new_cluster_what_its_manifests_need(tmp_path, more, flags):
+    given, values = given_to_helm(tmp_path, THEIRS + more)
+    assert given == flags
+    assert "create" not in values["peering"]["eastwest"]
+
+
+def test_an_installed_cluster_keeps_its_trust_domain_and_its_gateway(tmp_path):
+    """Helm keeps the installed values that an upgrade does not name."""
+    given, values = given_to_helm(tmp_path, THEIRS + BOTH + AUTOMATIC, running="deployment.apps/peerd")
+    assert given == []
+    assert "meshConfig" not in values["peerd"]
+    assert "create" not in values["peering"]["eastwest"]
+
+
+@pytest.mark.parametrize(("mode", "sees_cluster"), [("addon", True), ("standalone", False)])
+def test_with_an_istiod_or_a_gitops_tool_nothing_is_implied(mode, sees_cluster):
+    wanted, warnings = read_install_file((THEIRS + AUTOMATIC).encode(), mode, sees_cluster=sees_cluster)
+    assert wanted == InstallFile("cluster1", "cluster1", "1.27.8", mode)
+    assert {"trustDomain", "ConfigMap gloo-extensions-config"} <= {
+        each.partition(":")[0] for each in warnings
+    }
+
+
+@pytest.mark.parametrize(
+    "more", ["image: {secrets: [pull]}", "values: {peering: {eastwest: {sidecars: true}}}"]
+)
+def test_a_service_mesh_controller_that_describes_its_gateway_gets_it(more):
+    *_, peering = releases(read_install_file(f"{THEIRS}  {more}".encode())[0])
+    assert peering.values["eastwest"]["create"] is True

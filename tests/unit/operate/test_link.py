@@ -9,6 +9,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.link import Wanted, check, choose_namespace, plan
 from peerd.operate.links import Link, Side, problem_of
 from peerd.operate.manifests import remote_gateway
+from peerd.operate.overview import Certificate, Certificates
 from peerd.publish.link_manifests import link_name
 from tests.support.builders.cards import ISSUER, ROOT, card, gateway, overview
 
@@ -125,3 +126,27 @@ def test_a_card_without_an_issuer_cannot_be_pinned(issuer):
     assert "peering.peerd.io/issuer-sha256" not in annotations(certificates=certificates)
     with pytest.raises(NotDoneError, match=r'"west" cannot be pinned: certificates\.issuer'):
         annotations(pin=True, certificates=certificates)
+
+
+@pytest.mark.parametrize(
+    ("mode", "domain", "is_added"),
+    [
+        (RunMode.STANDALONE, "west", True),
+        (RunMode.STANDALONE, "west.org", False),
+        (RunMode.ADDON, "west", False),
+    ],
+)
+async def test_standalone_clusters_whose_trust_domains_are_their_names_need_no_flag(mode, domain, is_added):
+    def member(name, own):
+        certificates = Certificates((Certificate(ISSUER),), (Certificate(ROOT, own),))
+        known = overview(name, mode=mode, trust_domain=own, certificates=certificates, trusted_domains=())
+        tree = {"metadata": {"namespace": "istio-system", "name": "link"}, "spec": {}}
+        return Side(None, known, (Link(tree, "west"),))
+
+    planning = plan(member("east", "east"), card(trust_domain=domain), Wanted(), member("west", domain))
+    if is_added:
+        added = [(each.side.name, each.trust_domain) for each in (await planning).additions]
+        assert added == [("east", "west"), ("west", "east")]
+    else:
+        with pytest.raises(NotDoneError, match="add --add-trust-domains"):
+            await planning
