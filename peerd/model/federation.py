@@ -272,6 +272,7 @@ class ServingCluster(Record, frozen=True, order=True):
     share: int = 100  # the percentage of their usual weight that its endpoints have
     reason: Reason = Reason.SERVING
     percent: float | None = None  # of all new connections, in mode addon or if annotations set it
+    rules: tuple[str, ...] = ()  # that changed its share, in their order: each a reason, or `steering`
 
 
 class ServedName(Record, frozen=True):
