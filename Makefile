@@ -46,7 +46,7 @@ test:  ## lint, types, layers, generated code, all tests, the simulation's fixed
 # None of these needs a cluster. test_shares.py is the judge of routing: it holds each Service's status to the
 # models of istiod and ztunnel.
 QUICK := tests/unit tests/promises \
-	$(addprefix tests/conformance/,scenarios golden test_golden_multi.py addon/test_recorded.py addon/test_shares.py)
+	$(addprefix tests/conformance/,scenarios golden test_golden_multi.py addon/test_recorded.py addon/test_shares.py standalone/test_routed.py)
 QUICK_SEEDS := 10
 quick: $(STAMP)  ## about six minutes: lint, types, layers, unit tests, promises, the judge of routing and a few seeds
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync types lint layers
@@ -76,7 +76,7 @@ test-guides: $(STAMP) apiserver helm  ## run the guides' commands on two install
 test-ztunnel: $(STAMP) apiserver helm  ## call between two installed clusters through real ztunnels: ZTUNNEL=/path/to/ztunnel
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) $(BIN)/pytest tests/e2e/test_real_ztunnel.py tests/e2e/test_machines_page.py \
 		tests/e2e/test_real_machine.py tests/e2e/test_real_older_ztunnel.py tests/e2e/test_real_trust_domains.py \
-		tests/e2e/test_real_exports.py tests/e2e/test_real_policies.py
+		tests/e2e/test_real_exports.py tests/e2e/test_real_policies.py tests/conformance/standalone/test_real_choice.py
 
 test-istiod: $(STAMP) apiserver helm  ## the same with a real istiod in each cluster: ZTUNNEL=… ISTIO=/path/to/checkout, and optionally ISTIO_CSR=…
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) PEERD_TEST_ISTIO=$(abspath $(ISTIO)) PEERD_TEST_ISTIO_CSR=$(abspath $(ISTIO_CSR)) \

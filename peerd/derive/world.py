@@ -81,11 +81,12 @@ from peerd.derive.routing.hop_routes import HopRoutes
 from peerd.derive.routing.istiod_hop_routes import IstiodHopRoutes
 from peerd.derive.routing.left_out_peers import LeftOutPeers
 from peerd.derive.routing.name_status import NameStatus
+from peerd.derive.routing.nearest_clusters import NearestClusters
 from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.refused_requests import RefusedRequests
 from peerd.derive.routing.served_names import ServedNames
 from peerd.derive.routing.tables import RoutingTables
-from peerd.derive.routing.unusual_routes import affected_by_links, by_link, unusual_routes
+from peerd.derive.routing.unusual_routes import RoutesByName, affected_by_links, by_link, unusual_routes
 from peerd.derive.routing.urgency import Urgencies
 from peerd.derive.routing.weights import Weights
 from peerd.derive.subsets.assignments import SubsetAssignments
@@ -359,7 +360,9 @@ class World:
         self._report(BackendSteering(engine, given, tables.steering.table).diagnostics)
         self._report(RefusedRequests(engine, self.global_services, tables.ingresses, assignments).diagnostics)
         routed = clusters_of_subsets(engine, given, assignments, subsets.table)
-        return ServedNames(given, tables, differences, routes, shown.values, subsets=routed.values)
+        return ServedNames(
+            given, tables, differences, routes, shown.values, subsets=routed.values, earlier={}
+        )
 
     def _serve_subsets(
         self, given: GivenWorkloads, subsets: SubsetAssignments
@@ -382,7 +385,12 @@ class World:
     ) -> ServedNames:
         mode, differences = given.settings.mode, self._compare_policies(given, tables, offers)
         unusual = unusual_routes(self.engine, self.global_services, tables.routing, tables.override_routes)
-        routes = self.engine.index("unusual routes by name", unusual, lambda key, _route: (key[0],))
+        routes: RoutesByName = self.engine.index(
+            "unusual routes by name", unusual, lambda key, _route: (key[0],)
+        )
+        earlier = routes
+        if not mode.has_istiod:
+            routes = NearestClusters(self.engine, given, tables, routes, self.flat.wire).routes
         if mode.writes_objects:
             generation = self._generation(given, tables)
             if not mode.has_istiod:
@@ -395,8 +403,8 @@ class World:
         else:
             self._commit_as("takeovers", self.global_services.takeovers)
         self._commit_routes(unusual)
-        self._report(tables.outbound.diagnostics(self.engine, routes))
-        return ServedNames(given, tables, differences, routes, {}, subsets={})
+        self._report(tables.outbound.diagnostics(self.engine, earlier))
+        return ServedNames(given, tables, differences, routes, {}, subsets={}, earlier=earlier.values)
 
     def _commit_routes(self, routes: Collection[tuple[str, str], ClusterRoute]) -> None:
         self._commit_as("routes", routes)

@@ -49,7 +49,8 @@ def clusters_step(service: Service, port: int, chosen: Mapping[str, Chosen], hom
         reason, text = (
             (Reason.SERVING.value, Reason.SERVING.text) if known is None else (known.reason, known.text)
         )
-        if not share and reason == Reason.SERVING:
+        names_scopes = reason == Reason.FARTHER and cluster in offered and not home.served.mode.has_mirrors
+        if not share and (reason == Reason.SERVING or names_scopes):
             reason, text = Reason.NO_ENDPOINTS.value, Reason.NO_ENDPOINTS.text
             if cluster in offered and (scopes or home.served.mode.has_mirrors):
                 reason = Reason.FARTHER.value

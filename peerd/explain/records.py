@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from fractions import Fraction
 
+from peerd.derive.routing.nearest_clusters import closeness
 from peerd.explain.facts import Call, Served
 from peerd.explain.hostnames import expansions
 from peerd.model.address import (
@@ -210,15 +211,8 @@ class Records:
         is_old = self._is_old and not all(self.hop(each)[0] for each in candidates)
 
         def rank(workload: Workload) -> tuple[bool, ...]:
-            """Return which of the caller's preferences a workload meets.
-
-            A preference counts only if all earlier ones are met, except for a leading network.
-            """
-            theirs, met = _places(workload), list[bool]()
-            for scope in scopes:
-                earlier = met[1:] if scopes[0] is Scope.NETWORK and not is_old else met
-                met.append(all(earlier) and ours[scope] == theirs[scope])
-            return tuple(met)
+            theirs = _places(workload)
+            return closeness(scopes, lambda scope: ours[scope] == theirs[scope], ends_at_network=is_old)
 
         ranks = {each: rank(each) for each in candidates}
         best = (True,) * len(scopes) if is_strict else max(ranks.values(), default=())

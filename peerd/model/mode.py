@@ -55,6 +55,11 @@ class RunMode(StrEnum):
         return self.has_mirrors or self.serves_all_ztunnels
 
     @property
+    def describes_ordinary_name(self) -> bool:
+        """Whether `Routed` prefers a shared ordinary name, which leads every caller to other clusters."""
+        return self.has_mirrors or not self.has_istiod
+
+    @property
     def istiods_callers(self) -> str:
         """The callers that istiod serves, for messages."""
         return "waypoints, ingress gateways and sidecars" if self.istiod_serves_only_envoys else "callers"

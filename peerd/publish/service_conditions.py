@@ -182,7 +182,7 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         cluster=cluster,
         hosts=_hosts(names),
         exporters=max((each.clusters for each in names), key=len),
-        routed_host=name.host if name.mode.has_mirrors else "",
+        routed_host=name.host if name.mode.describes_ordinary_name else "",
         called=name.called,
         called_here=name.here and bool(name.others),
         steered=bool(name.steered_by),
@@ -200,8 +200,9 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
 
 
 def _main(names: Sequence[FederatedName]) -> FederatedName | None:
-    """Return the name that `Routed` describes. In mode addon, callers use the ordinary one."""
-    return _worst(name for name in names if name.is_local and name.mode.has_mirrors) or _worst(names)
+    """Return the name that `Routed` describes. If the ordinary one is shared, callers use that."""
+    ordinary = (name for name in names if name.is_local and name.mode.describes_ordinary_name)
+    return _worst(ordinary) or _worst(names)
 
 
 def _worst(names: Iterable[FederatedName]) -> FederatedName | None:

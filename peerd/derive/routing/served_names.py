@@ -4,7 +4,7 @@ A Service's status is derived separately (name_status.py), because it must not c
 """
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -20,15 +20,17 @@ from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import Locality, Service
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
 from peerd.model.gateway_config import PAST_WAYPOINT
-from peerd.model.routing import USUAL, WHOLE, Effect, Reason, Route, effect_of
+from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Effect, Reason, Route, effect_of
 from peerd.model.troubles import CallState, Trouble
+
+_OF_STEERING = frozenset({Reason.STANDBY, Reason.NO_WEIGHT, Reason.FEW_READY})
 
 
 class ServedNames:
     """Reads the derived tables. Any thread may use this class, not only the thread that derives the tables.
 
     While a batch is being derived, an answer may show only some changes of that batch. `healthy` is None if
-    the number of healthy endpoints is not derived yet.
+    the number of healthy endpoints is not derived yet. *earlier* has the routes before nearest_clusters.py.
     """
 
     def __init__(
@@ -40,7 +42,9 @@ class ServedNames:
         assignments: Mapping[str, LoadAssignment],
         *,
         subsets: Mapping[str, dict[str, tuple[str, ...]]],
+        earlier: Mapping[str, tuple[ClusterRoute, ...]],
     ) -> None:
+        self._earlier = earlier
         self._subsets = subsets
         self._mesh = given.mesh.facts.values
         self._gateways = given.info.gateways.values
@@ -146,6 +150,8 @@ class ServedNames:
         clusters = (*self._own(key, name), *sorted(self._peer(to) for to in definitions if to.peer))
         export = self._exports.get(f"{name.namespace}/{name.name}")
         fractions = assignment.fractions if (assignment := self._assignments.get(key)) else {}
+        stages = self._stages(key)
+        steered = {} if plan is None else plan.routes
         compared = self.differences.of(key)
         effect, trouble = effect_of(unusual), None
         if self.troubles is not None:
@@ -156,7 +162,13 @@ class ServedNames:
             namespace=name.namespace,
             host=name.host,
             clusters=tuple(
-                _with_route(each, routes.get(each.gateway, USUAL), fractions) for each in clusters
+                _with_route(
+                    each,
+                    [*stages.get(each.gateway, ()), routes.get(each.gateway, USUAL)],
+                    fractions,
+                    is_steered=each.gateway in steered,
+                )
+                for each in clusters
             ),
             conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
             effect=effect,
@@ -167,6 +179,12 @@ class ServedNames:
             differences=compared.differences,
             not_compared=compared.not_compared,
         )
+
+    def _stages(self, key: str) -> dict[str, tuple[Route, ...]]:
+        """Return by link the routes that a name's clusters had before the last rule, in their order."""
+        if assignment := self._assignments.get(key):
+            return {peer.link: (peer.facts.route, peer.route) for peer in assignment.peers}
+        return {to.peer: (to.route,) for to in self._earlier.get(key, ())}
 
     def _own(self, key: str, name: GlobalName) -> Iterator[ServingCluster]:
         """Yield this cluster if it exports the name, or if a local Service has this name (a takeover)."""
@@ -186,11 +204,19 @@ class ServedNames:
         )
 
 
-def _with_route(cluster: ServingCluster, route: Route, fractions: Mapping[str, float]) -> ServingCluster:
-    """Return the cluster with the reason of its route, and with its percentage of the calls."""
+def _with_route(
+    cluster: ServingCluster, routes: Sequence[Route], fractions: Mapping[str, float], *, is_steered: bool
+) -> ServingCluster:
+    """Return the cluster with the reason of the last of its *routes*, and its percentage of the calls."""
+    route, rules = routes[-1], [each.reason.value for each in routes]
+    if len(routes) == 1 and route.reason is Reason.FARTHER and route.share < WHOLE:
+        rules.insert(0, Reason.DRAINED.value)  # `assign_locally` keeps only the share of the earlier route
+    if is_steered:  # the annotations come after health and draining, and keep their reason
+        rules.insert(int(routes[0].reason not in _OF_STEERING), "steering")
     percent = round(100 * fractions[cluster.cluster], 2) if cluster.cluster in fractions else route.percent
     share = math.ceil(100 * route.share / WHOLE) if route.is_called or route.reason is Reason.FARTHER else 0
-    return msgspec.structs.replace(cluster, share=share, reason=route.reason, percent=percent)
+    applied = tuple(rule for rule in dict.fromkeys(rules) if rule != Reason.SERVING)
+    return msgspec.structs.replace(cluster, share=share, reason=route.reason, percent=percent, rules=applied)
 
 
 def _healthy(summary: FederatedService | None) -> int | None:

@@ -1,0 +1,201 @@
+"""Marks the peers that no ztunnel calls, because a name prefers nearer endpoints (without an istiod).
+
+Such a peer keeps its endpoints, so that calls fail over without peerd. Nothing here changes what ztunnels
+get: it is the last rule of the routes that the status, the pages and `explain` read. In mode addon,
+real_shares.py does the same for what istiod sends.
+
+A caller may run on any node. So a peer stands by only if no node would choose it for any port.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import lru_cache
+
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.names.global_names import Definition
+from peerd.derive.routing.remote_endpoints import fill_locality
+from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.routing.unusual_routes import RoutesByName
+from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service, Workload, WorkloadStatus
+from peerd.model.record import Record
+from peerd.model.routing import USUAL, ClusterRoute, Reason, Route
+
+_Place = tuple[bool, Locality]  # whether it is on our network, and where
+_NO_PREFERENCE = LoadBalancing()
+
+
+class _Offer(Record, frozen=True):
+    """Where a cluster has ready endpoints, and for which ports. It has no counts, so it rarely changes."""
+
+    places: frozenset[_Place]
+    ports: frozenset[int]
+
+
+class NearestClusters:
+    """`routes` has the given *routes* of each hostname, and those of the peers that no ztunnel chooses.
+
+    *flat* has the endpoints of the peers on our network.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenNames,
+        tables: RoutingTables,
+        routes: RoutesByName,
+        flat: Collection[str, Workload],
+    ) -> None:
+        self._given, self._names, self._tables, self._unusual = given, given.global_services, tables, routes
+        names = self._names
+        localities = engine.distinct("localities of nodes", (given.inputs.localities,), lambda each: [each])
+        self._callers = engine.index("localities of callers", localities, lambda _key, _each: (ONLY,))
+        self._imports = engine.view("places of imports", names.imports, _has_same_offer)
+        self._on_our_network = engine.distinct(
+            "services with peers on our network", (names.flat_imports,), lambda to: [to.service.resource_name]
+        )
+        self._own = engine.memo("places of our endpoints", self._own_offer)
+        # A partial drain leaves out some endpoints on our network, so only the Workloads tell what remains.
+        self._drained = engine.aggregate(
+            "partly drained names", (tables.routing.ranks.reduced,), lambda place, _total: [(place[0], 1)]
+        )
+        self._remaining = engine.index(
+            "endpoints of partly drained names", flat, _hostnames_if_ready, wanted=self._drained
+        )
+        joined = routes, tables.routing.plans, names.local_wire, names.wire, self._drained, self._remaining
+        marked = engine.derive("routes with farther peers", names.definitions, self._routes, joined=joined)
+        self.routes = engine.union("routes as ztunnels follow them", marked, routes)
+
+    def _routes(
+        self, ctx: Context, key: str, definitions: tuple[Definition, ...]
+    ) -> tuple[ClusterRoute, ...] | None:
+        """Return all unusual routes of a hostname if no ztunnel chooses some peer, and otherwise None."""
+        local, plan = ctx.same(self._names.local_wire), ctx.same(self._tables.routing.plans)
+        service = local or ctx.same(self._names.wire)
+        if service is None or service.has_waypoint or (plan and plan.weighted):
+            return None  # a waypoint chooses for itself, and weights replace the preference
+        mode, is_drained = _balancing(service).mode, ctx.same(self._drained) is not None
+        has_rivals = len(definitions) > 1 or local is not None
+        if not (mode is Mode.STRICT or is_drained or (mode is Mode.FAILOVER and has_rivals)):
+            return None
+        routes = {to.peer: to for to in ctx.same(self._unusual) or ()}
+        idle = {link for link, to in routes.items() if not to.route.is_called}
+        name = f"{definitions[0].namespace}/{definitions[0].name}"
+        own = None if "" in idle else ctx.ask(self._own, (name, key))
+        scopes = _balancing(service).routing_preference
+        all_are_far = scopes[:1] == (Scope.NETWORK,) and ctx.get(self._on_our_network, name) is None
+        # Most names take one of the next two ways, which read no import.
+        if all_are_far and own is None and len(scopes) == 1:
+            return None
+        peers = {to.peer: to.cluster for to in definitions if to.peer and to.peer not in idle}
+        if mode is Mode.STRICT or (all_are_far and own and _serves_all(own, service)):
+            offers, nearest = {}, set[str]()
+        else:
+            offers = dict(self._offers(ctx, name, peers)) | ({"": own} if own else {})
+            nearest = _nearest(offers, service, ctx.find(self._callers, ONLY) or (Locality(),))
+        marked = {}
+        for link in peers.keys() - nearest:
+            route = routes[link].route if link in routes else USUAL
+            is_emptied = route.reason is Reason.DRAINED and link in offers and not offers[link].places
+            marked[link] = _without_calls(peers[link], link, 0 if is_emptied else route.share)
+        return tuple(to for _, to in sorted((routes | marked).items())) if marked else None
+
+    def _offers(self, ctx: Context, service: str, links: Iterable[str]) -> Iterator[tuple[str, _Offer]]:
+        remaining: dict[str, set[_Place]] = {}
+        for pod in ctx.same(self._remaining) or ():
+            remaining.setdefault(pod.cluster_id, set()).add((True, pod.locality or Locality()))
+        for link in links:
+            if to := ctx.get(self._imports, (link, service)):
+                offer = _offer(to)
+                if to.is_direct and ctx.same(self._drained) is not None:
+                    offer = _Offer(frozenset(remaining.get(to.origin.cluster, ())), offer.ports)
+                yield link, offer
+
+    def _own_offer(self, ctx: Context, place: tuple[str, str]) -> _Offer | None:
+        """Return our endpoints for a pair of service and hostname, or None if we have none."""
+        if self._tables.routing.local_state(ctx, *place) is not Reason.SERVING:
+            return None
+        scoped = ctx.get(self._names.scoped, place[0])
+        info = ctx.get(self._given.hostnames.table, place[1]) or (None if scoped is None else scoped.info)
+        if info is None:
+            return None
+        network = self._given.mesh.of(ctx).network
+        endpoints = self._tables.exports.endpoints(ctx, info.key)
+        places = frozenset((pods.network == network, pods.locality) for pods in endpoints if pods.healthy)
+        return _Offer(places, frozenset(port.service_port for port in info.service.ports))
+
+
+def closeness(
+    scopes: Sequence[Scope], is_same: Callable[[Scope], bool], *, ends_at_network: bool = False
+) -> tuple[bool, ...]:
+    """Return ztunnel's rank of an endpoint: which of the *scopes* it shares with the caller. More is nearer.
+
+    A scope counts only if all earlier ones are shared. Since Istio 1.31, a leading network need not be.
+    """
+    met: list[bool] = []
+    for scope in scopes:
+        earlier = met[1:] if scopes[0] is Scope.NETWORK and not ends_at_network else met
+        met.append(all(earlier) and is_same(scope))
+    return tuple(met)
+
+
+def _nearest(offers: dict[str, _Offer], service: Service, callers: Sequence[Locality]) -> set[str]:
+    """Return the links of the clusters that some caller chooses for some port."""
+    scopes = _balancing(service).routing_preference
+    kinds, chosen = set(offers.values()), set[_Offer]()
+    for rivals in {frozenset(_with_port(kinds, port.service_port)) for port in service.ports}:
+        for caller in callers:
+            ranks = {to: max(_rank(scopes, caller, at) for at in to.places) for to in rivals}
+            best = max(ranks.values(), default=())
+            chosen.update(to for to, rank in ranks.items() if rank == best)
+    return {link for link, offer in offers.items() if offer in chosen}
+
+
+def _with_port(offers: set[_Offer], port: int) -> Iterator[_Offer]:
+    return (offer for offer in offers if offer.places and port in offer.ports)
+
+
+@lru_cache(maxsize=1 << 12)
+def _rank(scopes: tuple[Scope, ...], caller: Locality, place: _Place) -> tuple[bool, ...]:
+    """Return an endpoint's rank for a caller whose own node has no endpoint."""
+    on_our_network, at = place
+    same = {
+        Scope.NETWORK: on_our_network,
+        Scope.REGION: caller.region == at.region,
+        Scope.ZONE: caller.zone == at.zone,
+        Scope.SUBZONE: caller.subzone == at.subzone,
+    }
+    return closeness(scopes, lambda scope: same.get(scope, False))
+
+
+def _serves_all(own: _Offer, service: Service) -> bool:
+    """Return whether our endpoints come before each peer behind a gateway, on every port."""
+    is_here = any(on_our_network for on_our_network, _ in own.places)
+    return is_here and all(port.service_port in own.ports for port in service.ports)
+
+
+def _offer(to: Import) -> _Offer:
+    ready = (pods for pods in to.service.capacity if pods.healthy)
+    places = frozenset((to.is_direct, fill_locality(pods.locality, to.origin.locality)) for pods in ready)
+    return _Offer(places, frozenset(port.number for port in to.service.ports))
+
+
+def _has_same_offer(old: Import, new: Import) -> bool:
+    return _offer(old) == _offer(new)
+
+
+def _balancing(service: Service) -> LoadBalancing:
+    return service.load_balancing or _NO_PREFERENCE
+
+
+def _hostnames_if_ready(_uid: str, pod: Workload) -> list[str]:
+    return [entry.service for entry in pod.services] if pod.status is WorkloadStatus.HEALTHY else []
+
+
+@lru_cache(maxsize=1 << 13)
+def _without_calls(cluster: str, link: str, share: int) -> ClusterRoute:
+    """Return the route of a peer that is too far away, or that a drain has left no *share*."""
+    return ClusterRoute(
+        cluster, link, Route(Reason.FARTHER, share) if share else Route(Reason.DRAINED, 0, part=0)
+    )
