@@ -41,6 +41,7 @@ class PortPlan(Record, frozen=True):
     """What the ports change for one hostname. Clusters are named by their link, and ours by ""."""
 
     needed: dict[str, _Ports]  # the peers that get calls despite healthier clusters, and on which ports
+    differs: bool = False  # whether the clusters serve different ports now
     # Only in mode addon:
     lacking: dict[str, _Ports] = {}  # the ports that only other clusters serve
     replaced: frozenset[str] = frozenset()
@@ -54,7 +55,8 @@ def plan_by_port(offers: Sequence[Offer]) -> PortPlan:
         best |= dict.fromkeys(offer.served, offer.rank)
     first = min(best.values(), default=BEST)
     kept = {to.link: frozenset(p for p in to.served if first < best[p] == to.rank) for to in offers}
-    return PortPlan({link: ports for link, ports in kept.items() if ports})
+    differs = any(len(to.served) < len(best) for to in offers)
+    return PortPlan({link: ports for link, ports in kept.items() if ports}, differs)
 
 
 def _replaces(other: Offer, offer: Offer, *, is_steered: bool) -> bool:
@@ -81,6 +83,7 @@ def plan_by_cluster(offers: Sequence[Offer], *, is_steered: bool, is_ordinary: b
     served = frozenset[int]().union(*(to.served for to in offers))
     return PortPlan(
         needed={to.link: to.served for to in called if replaced and first != BEST},
+        differs=any(to.served != served for to in offers),
         lacking={to.link: served - to.served for to in offers if served - to.served},
         replaced=replaced,
         spares_envoys=is_ordinary and not is_steered,

@@ -72,6 +72,8 @@ class Urgencies:
         ctx = self._ctx
         if len(ctx.find(self._names.definitions, key)) > MOST_COMPARED_CLUSTERS:
             return Urgency.FAILING_CALLS
+        if (plan := self._routing.ports.table.values.get(key)) and plan.differs:
+            return Urgency.FAILING_CALLS  # ranks alone do not tell who serves each port
         peers = [peer for to in self._names.imports_of(ctx, key) if (peer := self._peer(to, key))]
         if self._has_entries(key) and any(peer.after > peer.before for peer in peers):
             return Urgency.FAILING_CALLS

@@ -1,0 +1,44 @@
+"""A peer's new health reaches a name at once if that ends failing calls. Otherwise it waits for its turn."""
+
+import pytest
+
+from peerd.derive.imports.waiting_health import Urgency
+from tests.support.builders.kube_objects import HTTP
+from tests.support.rigs.clusters import service
+from tests.support.rigs.routing import FAILING, GLOBAL, RECOVERING, Mesh, percent, pods, scale
+
+
+def paced(**options):
+    mesh = Mesh(**options)
+    mesh.east.world.let_health_wait()
+    return mesh
+
+
+def test_calls_leave_a_failing_peer_at_once():
+    mesh = paced()
+    mesh.probed("west", FAILING)
+    assert percent(mesh) == {"north": 100}
+
+
+@pytest.mark.parametrize(("pods_in_west", "at_once"), [(2, {"north"}), (5, {"north", "west"})])
+def test_a_return_waits_unless_the_other_pods_are_too_few(pods_in_west, at_once):
+    mesh = paced()
+    scale(mesh, "west", pods_in_west)
+    mesh.probed("west", FAILING)
+    mesh.probed("west", RECOVERING)
+    assert percent(mesh).keys() == at_once
+    mesh.east.world.waiting_health.release(Urgency.MOVE, 1)
+    mesh.east.apply([])
+    assert percent(mesh).keys() == {"north", "west"}
+
+
+def test_the_only_peer_with_a_port_does_not_wait():
+    def objects(cluster):
+        both = HTTP, {"name": "grpc", "port": 9000}
+        return [service("reviews", GLOBAL, ports=both if cluster == "north" else (80,)), *pods(cluster)]
+
+    mesh = paced(objects=objects)
+    mesh.probed("north", FAILING)
+    mesh.probed("north", RECOVERING)
+    assert not any(map(mesh.east.world.waiting_health.count, (Urgency.MOVE, Urgency.NO_MOVE)))
+    assert "unreachable" not in {each.reason for each in mesh.shown().clusters}
