@@ -254,9 +254,13 @@ class Summaries:
             return frozenset[int]().union(*self._ready.ports(ctx, info.key))
         return frozenset(port.service_port for port in info.service.ports)
 
+    def by_ports(self, ctx: Context, service: str) -> tuple[PortSet, ...]:
+        """Return all healthy endpoints of a local Service by their ports, the main ones first."""
+        return self._ready.sets(ctx, service)
+
     def endpoints(self, ctx: Context, service: str) -> tuple[Capacity, ...]:
         """Return the main healthy endpoints of a local Service. *service* is the Service's resource name."""
-        sets = self._ready.sets(ctx, service)
+        sets = self.by_ports(ctx, service)
         return sets[0].capacity if sets else ()
 
     def count_endpoints(self, ctx: Context, service: str) -> int:

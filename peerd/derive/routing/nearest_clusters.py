@@ -10,15 +10,19 @@ A caller may run on any node. So a peer stands by only if no node would choose i
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
 
+from msgspec.structs import replace
+
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.global_names import Definition
 from peerd.derive.routing.remote_endpoints import fill_locality
+from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service, Workload, WorkloadStatus
+from peerd.model.federation import PortSet
 from peerd.model.record import Record
 from peerd.model.routing import USUAL, ClusterRoute, Reason, Route
 
@@ -29,8 +33,13 @@ _NO_PREFERENCE = LoadBalancing()
 class _Offer(Record, frozen=True):
     """Where a cluster has ready endpoints, and for which ports. It has no counts, so it rarely changes."""
 
-    places: frozenset[_Place]
-    ports: frozenset[int]
+    places: frozenset[tuple[_Place, frozenset[int]]]
+
+    def of_port(self, port: int) -> frozenset[_Place]:
+        return frozenset(place for place, ports in self.places if port in ports)
+
+    def only(self, ports: Iterable[int]) -> "_Offer":
+        return _Offer(frozenset((place, has.intersection(ports)) for place, has in self.places))
 
 
 class NearestClusters:
@@ -70,16 +79,30 @@ class NearestClusters:
     def _routes(
         self, ctx: Context, key: str, definitions: tuple[Definition, ...]
     ) -> tuple[ClusterRoute, ...] | None:
-        """Return all unusual routes of a hostname if no ztunnel chooses some peer, and otherwise None."""
-        local, plan = ctx.same(self._names.local_wire), ctx.same(self._tables.routing.plans)
-        service = local or ctx.same(self._names.wire)
-        if service is None or service.has_waypoint or (plan and plan.weighted):
-            return None  # a waypoint chooses for itself, and weights replace the preference
-        mode, is_drained = _balancing(service).mode, ctx.same(self._drained) is not None
-        has_rivals = len(definitions) > 1 or local is not None
-        if not (mode is Mode.STRICT or is_drained or (mode is Mode.FAILOVER and has_rivals)):
-            return None
+        """Return all unusual routes of a hostname if ztunnels do not follow them, and otherwise None."""
+        plan = ctx.same(self._tables.routing.plans)
+        service = ctx.same(self._names.local_wire) or ctx.same(self._names.wire)
+        if service is None or service.has_waypoint:
+            return None  # a waypoint chooses for itself
         routes = {to.peer: to for to in ctx.same(self._unusual) or ()}
+        marked = {} if plan is None else _for_some_ports(plan)
+        if plan is None or not plan.weighted:  # weights replace the preference
+            marked |= self._farther(ctx, key, service, definitions, routes | marked)
+        return tuple(to for _, to in sorted((routes | marked).items())) if marked else None
+
+    def _farther(
+        self,
+        ctx: Context,
+        key: str,
+        service: Service,
+        definitions: tuple[Definition, ...],
+        routes: dict[str, ClusterRoute],
+    ) -> dict[str, ClusterRoute]:
+        """Return the routes of the peers that no ztunnel chooses, by link."""
+        mode, is_drained = _balancing(service).mode, ctx.same(self._drained) is not None
+        has_rivals = len(definitions) > 1 or ctx.same(self._names.local_wire) is not None
+        if not (mode is Mode.STRICT or is_drained or (mode is Mode.FAILOVER and has_rivals)):
+            return {}
         idle = {link for link, to in routes.items() if not to.route.is_called}
         name = f"{definitions[0].namespace}/{definitions[0].name}"
         own = None if "" in idle else ctx.ask(self._own, (name, key))
@@ -87,30 +110,36 @@ class NearestClusters:
         all_are_far = scopes[:1] == (Scope.NETWORK,) and ctx.get(self._on_our_network, name) is None
         # Most names take one of the next two ways, which read no import.
         if all_are_far and own is None and len(scopes) == 1:
-            return None
+            return {}
         peers = {to.peer: to.cluster for to in definitions if to.peer and to.peer not in idle}
         if mode is Mode.STRICT or (all_are_far and own and _serves_all(own, service)):
             offers, nearest = {}, set[str]()
         else:
-            offers = dict(self._offers(ctx, name, peers)) | ({"": own} if own else {})
+            offers = dict(self._offers(ctx, (name, key), peers, routes)) | ({"": own} if own else {})
             nearest = _nearest(offers, service, ctx.find(self._callers, ONLY) or (Locality(),))
         marked = {}
         for link in peers.keys() - nearest:
             route = routes[link].route if link in routes else USUAL
             is_emptied = route.reason is Reason.DRAINED and link in offers and not offers[link].places
             marked[link] = _without_calls(peers[link], link, 0 if is_emptied else route.share)
-        return tuple(to for _, to in sorted((routes | marked).items())) if marked else None
+        return marked
 
-    def _offers(self, ctx: Context, service: str, links: Iterable[str]) -> Iterator[tuple[str, _Offer]]:
-        remaining: dict[str, set[_Place]] = {}
+    def _offers(
+        self, ctx: Context, place: tuple[str, str], links: Iterable[str], routes: dict[str, ClusterRoute]
+    ) -> Iterator[tuple[str, _Offer]]:
+        """Yield the endpoints of each link for a pair of service and hostname."""
+        remaining: dict[str, set[tuple[_Place, frozenset[int]]]] = {}
         for pod in ctx.same(self._remaining) or ():
-            remaining.setdefault(pod.cluster_id, set()).add((True, pod.locality or Locality()))
+            ports = (port.service_port for to in pod.services if to.service == place[1] for port in to.ports)
+            at = True, pod.locality or Locality()
+            remaining.setdefault(pod.cluster_id, set()).add((at, frozenset(ports)))
         for link in links:
-            if to := ctx.get(self._imports, (link, service)):
+            if to := ctx.get(self._imports, (link, place[0])):
                 offer = _offer(to)
                 if to.is_direct and ctx.same(self._drained) is not None:
-                    offer = _Offer(frozenset(remaining.get(to.origin.cluster, ())), offer.ports)
-                yield link, offer
+                    offer = _Offer(frozenset(remaining.get(to.origin.cluster, ())))
+                only_ports = routes[link].route.only_ports if link in routes else ()
+                yield link, offer.only(only_ports) if only_ports else offer
 
     def _own_offer(self, ctx: Context, place: tuple[str, str]) -> _Offer | None:
         """Return our endpoints for a pair of service and hostname, or None if we have none."""
@@ -121,9 +150,22 @@ class NearestClusters:
         if info is None:
             return None
         network = self._given.mesh.of(ctx).network
-        endpoints = self._tables.exports.endpoints(ctx, info.key)
-        places = frozenset((pods.network == network, pods.locality) for pods in endpoints if pods.healthy)
-        return _Offer(places, frozenset(port.service_port for port in info.service.ports))
+        return _Offer(
+            frozenset(
+                ((pods.network == network, pods.locality), each.ports)
+                for each in self._tables.exports.by_ports(ctx, info.key)
+                for pods in each.capacity
+            )
+        )
+
+
+def _for_some_ports(plan: SteeringPlan) -> dict[str, ClusterRoute]:
+    """Return the routes of the standbys that get calls to some ports, by link."""
+    return {
+        link: replace(to, route=replace(to.route, part=None, only_ports=plan.only_ports[link]))
+        for link, to in plan.routes.items()
+        if link in plan.only_ports
+    }
 
 
 def closeness(
@@ -144,16 +186,13 @@ def _nearest(offers: dict[str, _Offer], service: Service, callers: Sequence[Loca
     """Return the links of the clusters that some caller chooses for some port."""
     scopes = _balancing(service).routing_preference
     kinds, chosen = set(offers.values()), set[_Offer]()
-    for rivals in {frozenset(_with_port(kinds, port.service_port)) for port in service.ports}:
+    ports = (port.service_port for port in service.ports)
+    for rivals in {frozenset((to, to.of_port(port)) for to in kinds) for port in ports}:
         for caller in callers:
-            ranks = {to: max(_rank(scopes, caller, at) for at in to.places) for to in rivals}
+            ranks = {to: max(_rank(scopes, caller, at) for at in places) for to, places in rivals if places}
             best = max(ranks.values(), default=())
             chosen.update(to for to, rank in ranks.items() if rank == best)
     return {link for link, offer in offers.items() if offer in chosen}
-
-
-def _with_port(offers: set[_Offer], port: int) -> Iterator[_Offer]:
-    return (offer for offer in offers if offer.places and port in offer.ports)
 
 
 @lru_cache(maxsize=1 << 12)
@@ -171,14 +210,19 @@ def _rank(scopes: tuple[Scope, ...], caller: Locality, place: _Place) -> tuple[b
 
 def _serves_all(own: _Offer, service: Service) -> bool:
     """Return whether our endpoints come before each peer behind a gateway, on every port."""
-    is_here = any(on_our_network for on_our_network, _ in own.places)
-    return is_here and all(port.service_port in own.ports for port in service.ports)
+    here = {port for (on_our_network, _), ports in own.places if on_our_network for port in ports}
+    return all(port.service_port in here for port in service.ports)
 
 
 def _offer(to: Import) -> _Offer:
-    ready = (pods for pods in to.service.capacity if pods.healthy)
-    places = frozenset((to.is_direct, fill_locality(pods.locality, to.origin.locality)) for pods in ready)
-    return _Offer(places, frozenset(port.number for port in to.service.ports))
+    return _Offer(
+        frozenset(
+            ((to.is_direct, fill_locality(pods.locality, to.origin.locality)), each.ports)
+            for each in to.service.port_sets or (PortSet(to.service.declared_ports, to.service.capacity),)
+            for pods in each.capacity
+            if pods.healthy
+        )
+    )
 
 
 def _has_same_offer(old: Import, new: Import) -> bool:

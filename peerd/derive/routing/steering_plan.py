@@ -41,6 +41,7 @@ class SteeringPlan(Record, frozen=True):
     # The peers that are next in line, if all candidates are behind gateways (`RemoteEndpoints.standbys`).
     standbys: frozenset[str] = frozenset()
     after_local: frozenset[str] = frozenset()  # the peers that are next in line, if we alone get calls
+    only_ports: dict[str, tuple[int, ...]] = {}  # by peer: those of a standby that no called cluster serves
 
     @property
     def parts(self) -> dict[str, float]:
@@ -82,10 +83,13 @@ def plan_steering(
     waiting = [each for each in candidates if each.peer not in parts]
     # Our Pods cannot leave the name, because ztunnel looks up their named ports there when a peer calls. A
     # port that no called cluster serves goes to those that are next in line for it.
-    staying: set[str] = {each.peer for each in waiting if not each.peer}
-    for port in {port for each in waiting for port in each.ports}.difference(*(to.ports for to in called)):
+    only_ports: dict[str, tuple[int, ...]] = {}
+    lacking = {port for each in waiting for port in each.ports}.difference(*(to.ports for to in called))
+    for port in sorted(lacking):
         serving = [each for each in waiting if port in each.ports]
-        staying |= _divide_calls(_priority_groups(steering, serving), steering.min_ready)[0].keys()
+        for peer in _divide_calls(_priority_groups(steering, serving), steering.min_ready)[0]:
+            only_ports[peer] = *only_ports.get(peer, ()), port
+    staying = {each.peer for each in waiting if not each.peer} | only_ports.keys()
     behind = [each for each in waiting if not each.near] if all(each.near for each in called) else []
     weighted = not _needs_no_weights(called, groups[0]) or bool(staying - {each.peer for each in behind})
     if not weighted:
@@ -100,7 +104,7 @@ def plan_steering(
     for each in waiting:
         reason = Reason.NO_WEIGHT if groups[0].weights else Reason.STANDBY
         routes[each.peer] = _route(each, reason, WHOLE if each.peer in staying else 0, 0)
-    plan = SteeringPlan(service, author, routes, weighted)
+    plan = SteeringPlan(service, author, routes, weighted, only_ports=only_ports)
     next_in_line = frozenset(_divide_calls(_priority_groups(steering, waiting), steering.min_ready)[0])
     if all(each.behind_gateway for each in candidates):
         return msgspec.structs.replace(plan, standbys=next_in_line)

@@ -18,6 +18,7 @@ SERVICES = 20
 _TAKEOVER = GLOBAL | {"solo.io/service-takeover": "true"}
 _DISTRIBUTIONS = "", "", "", "Any", "PreferClose", "PreferSameNode", "PreferNetwork", "PreferRegion"
 _ADMIN = {"name": "admin", "port": 9090}
+_BY_NAME = HTTP | {"targetPort": "http"}, _ADMIN
 
 
 class RandomMesh:
@@ -71,13 +72,15 @@ class RandomMesh:
         labels = random.choice([GLOBAL, GLOBAL, BY_RULE, BY_RULE | GLOBAL, _TAKEOVER])
         distribution = random.choice(_DISTRIBUTIONS)
         wish = {"networking.istio.io/traffic-distribution": distribution} if distribution else {}
+        has_workers = random.random() < 0.2  # they have only the second port
         for site in sites:
-            ports = (HTTP, _ADMIN) if random.random() < 0.1 else (HTTP,)
+            ports = _BY_NAME if has_workers else (HTTP, _ADMIN) if random.random() < 0.1 else (HTTP,)
             spec = {"internalTrafficPolicy": "Local"} if random.random() < 0.03 else {}
             own = self._steering(sites) if site == EAST else {}
             draft.service(site, labels=labels, ports=ports, annotations=wish | own, **spec)
             for _ in range(random.choice([0, 0, 1, 2, 3, 5] if site == EAST else [0, 1, 2, 3, 3, 5])):
-                draft.pods(site, zone=random.choice(self.zones if site == EAST else "abc"))
+                traits = {"ports": {}} if has_workers and random.random() < 0.6 else {}
+                draft.pods(site, zone=random.choice(self.zones if site == EAST else "abc"), **traits)
         return draft
 
     def _steering(self, sites):
