@@ -23,13 +23,18 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: |
+            3.11
+            3.15
+            3.14
       - uses: actions/cache@v5
         with:
           path: |
             .cache/apiserver
             .cache/helm
           key: programs-${{ hashFiles('tests/support/apiserver/**', 'tests/support/helm/**', 'tests/support/installed_programs.py') }}
-      - run: sudo apt-get update && sudo apt-get install --yes python3-venv
       - run: make apiserver helm
       # Some tests make network namespaces, which needs root.
       - run: sudo env "PATH=$PATH" .ci/run

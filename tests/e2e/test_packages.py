@@ -1,4 +1,4 @@
-"""Tests the wheel and `make demo` with each Python version on this machine."""
+"""Tests the wheel and the demo with this machine's oldest and newest Python; `make test-newest` with each."""
 
 import json
 import os
@@ -19,10 +19,8 @@ from tests.support.rigs.pythons import NEWEST, ROOT, installed, pythons
 from tests.support.waiting import eventually, has_ended
 
 PYTHONS = pythons()
-NEWEST_PYTHON = max(PYTHONS, key=lambda each: int(each.partition(".")[2]))
-# Two versions are left out by default: the demo test below covers the newest Python, and all other tests
-# cover the Python that runs pytest.
-OTHERS = PYTHONS.keys() - ({} if os.environ.get(NEWEST) else {NEWEST_PYTHON, f"3.{sys.version_info.minor}"})
+VERSIONS = sorted(PYTHONS, key=lambda each: int(each.partition(".")[2]))
+ENDS = sorted({VERSIONS[0], VERSIONS[-1]})
 pytestmark = pytest.mark.timeout(900)  # the first run downloads packages
 _BUILD = "import sys, setuptools.build_meta as build; print(getattr(build, sys.argv[1])(sys.argv[2]))"
 
@@ -63,7 +61,7 @@ def test_the_wheel_holds_every_file_of_the_package(wheel):
     assert held == {name for name in names if name.startswith("peerd/")}
 
 
-@pytest.mark.parametrize("version", sorted(OTHERS))
+@pytest.mark.parametrize("version", VERSIONS if os.environ.get(NEWEST) else ENDS)
 def test_the_wheel_starts(version, wheel, tmp_path):
     """`peerd --version` works, and `peerd serve` becomes ready. Every log line is a JSON event."""
     peerd = installed(PYTHONS[version], version, [str(wheel)], tmp_path / "venv") / "peerd"
@@ -94,12 +92,13 @@ def says_its_version(peerd, home):
     return re.fullmatch(r"peerd, version \d+\.\d+\.\d+\n", shown.stdout) is not None
 
 
-def test_the_demo_keeps_its_clusters_on_the_newest_python(wheel, tmp_path):
+@pytest.mark.parametrize("version", ENDS)
+def test_the_demo_keeps_its_clusters(version, wheel, tmp_path):
     """In Python 3.12 and later, child processes end when the event loop that started them is closed.
 
     The printed commands work. There is no Envoy here, and the demo says what it leaves out.
     """
-    peerd = installed(PYTHONS[NEWEST_PYTHON], NEWEST_PYTHON, [str(wheel)], tmp_path / "venv") / "peerd"
+    peerd = installed(PYTHONS[version], version, [str(wheel)], tmp_path / "venv") / "peerd"
     environment = {**os.environ, "TMPDIR": str(tmp_path), "COLUMNS": "300", "PATH": "/usr/bin:/bin"}
     command = [peerd, "demo", "--keep", "--patience", "60"]
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
