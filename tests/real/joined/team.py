@@ -26,7 +26,7 @@ NAMED = f"{REMOTE}-named"
 WESTS_ROOT = "root-for-tests"
 """A Secret in west with the key of its root, so that a later run can renew its CA."""
 _ENVOY = {"name": "envoy", "resources": cpu("250m")}
-"""The manual says to request the CPU time that a gateway uses. Under load, the default is too low."""
+"""The default, also for the older releases that requested less."""
 _DEPLOYMENT = {"replicas": 1, "containers": [_ENVOY]}
 _GATEWAY = {"sidecars": True, "deployment": _DEPLOYMENT, "service": host_names.SERVICE_VALUES}
 _PEERD = {"requests": {"cpu": "100m", "memory": "192Mi"}, "limits": {"memory": "768Mi"}}

@@ -189,7 +189,7 @@ class TestANodeOfTheGateway:
 
     def test_is_drained(self, distant, nodes):
         distant.send(ways(ONLY_WEST), rate=6)  # two cores must also start the next replica
-        time.sleep(15)  # the last renewal counts back, and so brings connections to both replicas
+        time.sleep(15)  # until the last renewal has reached all proxies
         assert all(replica_on(cluster, node) for cluster, node in nodes.items())
         began, flags = time.monotonic(), ("--ignore-daemonsets", "--delete-emptydir-data")
         at_once(lambda cluster: cluster.kubectl("drain", nodes[cluster], *flags), nodes)
