@@ -5,7 +5,7 @@ one that it has, also if istiod gave it, and also when it moves to another names
 not take the address of another.
 """
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import Any
@@ -20,12 +20,12 @@ from peerd.model.generated import GeneratedServiceEntry, recorded_addresses
 class EntryAddresses:
     """Entries are keyed by `ServiceEntry/<namespace>/<name>`."""
 
-    def __init__(self) -> None:
+    def __init__(self, system_namespace: str) -> None:
+        self._system_namespace = system_namespace
         self._addresses: dict[str, tuple[bytes, ...]] = {}
         self._taken: Counter[bytes] = Counter()
         self._is_written: dict[str, bool] = {}  # of each entry that needs an address in its spec
         self._in_spec: set[str] = set()  # the entries that keep it there even if their ports need none
-        self._by_name: defaultdict[str, set[str]] = defaultdict(set)  # the keys of `_addresses`
 
     def observe(self, key: str, tree: Mapping[str, Any]) -> bool:
         """Return whether the entry must now be written with another address.
@@ -35,7 +35,7 @@ class EntryAddresses:
         before, is_in_spec = self._addresses.get(key), bool((tree.get("spec") or {}).get("addresses"))
         recorded = tuple(next(iter(recorded_addresses(tree).values()), ()))
         if key not in self._is_written:
-            if is_in_spec and key not in self._by_name.get(_name(key), ()):
+            if is_in_spec and before is None:
                 self._in_spec.add(key)  # an earlier process or another replica has written it
             self._set(key, recorded)
         elif is_in_spec and not self._is_written[key]:
@@ -45,10 +45,17 @@ class EntryAddresses:
         return False
 
     def follow_move(self, key: str, entry: GeneratedServiceEntry) -> None:
-        """Give a new entry the addresses that the entry of its name has in another namespace."""
-        if entry.address_bytes and key not in self._addresses and (others := self._by_name.get(_name(key))):
-            self._set(key, self._addresses[min(others)])
-            self._in_spec.add(key)
+        """Give a new entry the addresses that it had in its service's namespace, or in the system namespace.
+
+        An entry of the same name elsewhere is not ours, so it must not choose the address.
+        """
+        if not entry.address_bytes or key in self._addresses:
+            return
+        for namespace in (entry.service.partition("/")[0], self._system_namespace):
+            if earlier := self._addresses.get(f"ServiceEntry/{namespace}/{entry.name}"):
+                self._set(key, earlier)
+                self._in_spec.add(key)
+                return
 
     def assign(self, key: str, entry: GeneratedServiceEntry) -> GeneratedServiceEntry:
         """Return *entry* with the address to write."""
@@ -78,16 +85,6 @@ class EntryAddresses:
             self._taken[address] -= 1
             if not self._taken[address]:
                 del self._taken[address]
-        keys = self._by_name[_name(key)]
-        keys.discard(key)
         if addresses:
             self._addresses[key] = addresses
             self._taken.update(addresses)
-            keys.add(key)
-        if not keys:
-            del self._by_name[_name(key)]
-
-
-def _name(key: str) -> str:
-    """Return the name of an entry, which is the same in each namespace."""
-    return key.rpartition("/")[2]

@@ -58,7 +58,7 @@ class GeneratedEntries(Allocator):
         self._system_namespace = system_namespace
         self._writer = writer
         self._emit = emit
-        self._objects = GeneratedObjects(writer, has_istiod=has_istiod)
+        self._objects = GeneratedObjects(writer, system_namespace=system_namespace, has_istiod=has_istiod)
         self._clock = clock
         self._refused_weights = RefusedWeights()
         self._open_since: dict[str, float] = {}

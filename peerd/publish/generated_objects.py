@@ -63,7 +63,9 @@ _WITHOUT_PORTS = {"spec": {"ports": None}}
 class GeneratedObjects:
     """The generated objects by `<Kind>/<namespace>/<name>`. Call all methods from the same event loop."""
 
-    def __init__(self, writer: Writer, *, has_istiod: bool = True) -> None:
+    def __init__(
+        self, writer: Writer, *, system_namespace: str = "istio-system", has_istiod: bool = True
+    ) -> None:
         self._writer = writer
         self._has_istiod = has_istiod  # without one, no call depends on these objects
         self.left_open: dict[str, Facts] = {}
@@ -84,7 +86,7 @@ class GeneratedObjects:
         self._avoided: frozenset[str] = frozenset()
         self._detours: dict[str, GeneratedServiceEntry] = {}  # by the key that the entry's detour would have
         self._quota = Quota()
-        self._addresses = EntryAddresses()
+        self._addresses = EntryAddresses(system_namespace)
         self._handover = Handover(self._wanted, self._live)
         self._second = SecondEntries(self._wanted, self._live)
         self._spares = SpareEntries(self._wanted, self._live)

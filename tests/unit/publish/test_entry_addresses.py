@@ -103,3 +103,13 @@ async def test_an_entry_keeps_its_address_in_another_namespace(address, size, ke
     assert moved(api) == before
     await started(api, first)
     assert stored(api)["spec"]["addresses"] == before
+
+
+async def test_an_entry_of_the_same_name_in_a_tenants_namespace_does_not_choose_the_address():
+    api, ours = FakeObjects(), replace(DB, address_bytes=4)
+    api.namespace("tenant")
+    await started(api, replace(ours, namespace="tenant"))
+    copy = api.get("serviceentries", "tenant", ours.name)
+    api.put("serviceentries", copy | {"spec": copy["spec"] | {"addresses": ["10.96.0.10"]}})
+    await started(api, ours)
+    assert stored(api)["spec"]["addresses"][0].startswith("240.")
