@@ -25,6 +25,7 @@ from peerd.transport.base import PeerCertificate
 
 NO_TRUSTED_ROOT = frozenset({2, 18, 19, 20, 21})
 """OpenSSL's codes for a chain that does not end at a trusted root."""
+_IN_MEMORY = "/dev/shm"  # noqa: S108 (mkstemp makes a private file there)
 _CIPHERS = "ECDHE+AESGCM"  # of TLS 1.2
 _MAX_NAMES = 5  # an error message lists at most this many roots
 _Extension = TypeVar("_Extension", bound=x509.ExtensionType)
@@ -319,13 +320,14 @@ def _as_file(content: bytes) -> Iterator[str]:
     """Yield a path where OpenSSL can read *content*: Python's ssl loads certificates only from files.
 
     The path names an anonymous file in memory if this Python can make one, as most builds for Linux can.
-    Otherwise it names a temporary file that only peerd's user can read.
+    Otherwise it names a temporary file that only peerd's user can read. That is in memory too if possible,
+    because a Pod with a read-only root has no other place for it.
     """
     if hasattr(os, "memfd_create"):
         descriptor = os.memfd_create("peerd-tls")
         path = f"/proc/self/fd/{descriptor}"
     else:
-        descriptor, path = tempfile.mkstemp()
+        descriptor, path = tempfile.mkstemp(dir=_IN_MEMORY if os.access(_IN_MEMORY, os.W_OK) else None)
     try:
         with os.fdopen(descriptor, "wb", closefd=False) as file:
             file.write(content)

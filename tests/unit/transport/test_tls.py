@@ -1,6 +1,7 @@
 """TLS contexts use the current certificates of their source. The tests make real handshakes."""
 
 import asyncio
+import os
 import ssl
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
@@ -182,6 +183,14 @@ def test_invalid_material_at_the_start_is_an_error(east, broken):
         server_context(FixedTls(bad), print)
     with pytest.raises(TlsError, match="cannot be loaded"):
         client_context(bad)
+
+
+@pytest.mark.skipif(not os.access("/dev/shm", os.W_OK), reason="needs /dev/shm, which each Pod has")
+def test_a_key_loads_without_memfd_and_without_a_temporary_directory(east, monkeypatch):
+    """As with conda-forge's Python in a Pod with a read-only root."""
+    monkeypatch.delattr(os, "memfd_create", raising=False)
+    monkeypatch.setattr("tempfile.tempdir", "/no/such/directory")
+    assert client_context(material(east)).get_ca_certs()
 
 
 def test_a_key_is_never_printed(east):
