@@ -1,7 +1,7 @@
 """All limits of peerd. A limit is a bound on something that could otherwise grow.
 
-`/metrics` and docs/reference/limits.md list all constants of this module. Call `hit` where a limit
-refuses, cuts or delays something.
+`/metrics` lists all constants of this module, and docs/reference/limits.md those that users can reach.
+Call `hit` where a limit refuses, cuts or delays something.
 """
 
 from collections import Counter
