@@ -17,7 +17,9 @@ from peerd.operate.check.istio_releases import BULLETIN
 
 ROOT = Path(__file__).parents[2]
 MODEL = (ROOT / "docs/reference/threat-model.md").read_text("utf-8")
-PROMISES, _, WEAKNESSES = (ROOT / "SECURITY.md").read_text("utf-8").partition("## Known weaknesses\n")
+_PAGE = (ROOT / "SECURITY.md").read_text("utf-8")
+_HEAD, WORST, _PROMISES, *_OTHERS = re.split(r"(?m)^(?=## )", _PAGE)
+PROMISES, WEAKNESSES = _HEAD + _PROMISES, "".join((WORST, *_OTHERS))
 BOTH = MODEL + PROMISES + WEAKNESSES
 ID = re.compile(r"<!-- ([a-z0-9-]+) -->")
 
@@ -56,7 +58,7 @@ TESTS = {name for tests in CLAIMS.values() if isinstance(tests, list) for name i
 def _statements(page):
     """Yield each list item, table row and paragraph."""
     for block in re.split(r"\n\s*\n", page):
-        if not block.startswith(("#", "See also [")):
+        if not block.startswith("#"):
             parts = block.splitlines()[2:] if block.startswith("|") else re.split(r"(?m)^- ", block)
             yield from filter(None, parts)
 
@@ -79,6 +81,10 @@ def test_each_promise_is_a_tested_rule_of_the_threat_model():
 def test_all_that_is_not_protected_stands_among_the_known_weaknesses():
     gaps = {key for key, reason in CLAIMS.items() if reason == "says what is not protected"}
     assert set(ID.findall(WEAKNESSES)) == gaps
+
+
+def test_the_page_begins_with_ten_weaknesses():
+    assert re.findall(r"(?m)^(\d+)\. ", WORST) == [str(number) for number in range(1, 11)]
 
 
 @cache
