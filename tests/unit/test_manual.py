@@ -4,6 +4,7 @@ import re
 import subprocess
 import sys
 
+import pytest
 import yaml
 
 from peerd.model.generated import IstiodFlags
@@ -14,6 +15,7 @@ from tests.support.rigs.documented import ROOT, anchors
 
 COMPATIBILITY = ROOT / "docs/start/compatibility.md"
 FEATURES = ROOT / "docs/reference/features.md"
+FROZEN = ROOT / "docs/optional/split-routes.md"
 
 
 def test_generated_pages_are_up_to_date():
@@ -53,16 +55,33 @@ def test_source_and_charts_name_present_pages_and_headings():
             assert anchor in {"", *anchors(ROOT / "docs" / page)}, f"{file}: {page}#{anchor}"
 
 
-def test_each_cell_of_the_table_of_features_names_a_test_or_says_that_it_has_none():
-    page = FEATURES.read_text("utf-8")
-    tests = re.findall(r'^\[(\d+)\]: (\S+) "(test_\w+)"$', page, re.MULTILINE)
-    for _, file, name in tests:
-        assert f"def {name}(" in (FEATURES.parent / file).read_text("utf-8"), f"{file} lacks {name}"
-    table = page.partition("| feature |")[2].partition("\n\n")[0]
-    cells = [cell.strip() for row in table.splitlines()[2:] for cell in row.split("|")[2:-1]]
+def cells_and_tests(path):
+    """Return the answers in all tables of a page, and the file and function behind each of its links."""
+    page = path.read_text("utf-8")
+    links = re.findall(r'^\[(\d+)\]: (\S+) "(test_\w+)"$', page, re.MULTILINE)
+    tables = re.findall(r"(?m)^\| (?:feature|combination) \|.*\n.*\n((?:\|.*\n)+)", page)
+    rows = "".join(tables).splitlines()
+    cells = [cell.strip() for row in rows for cell in row.split("|")[2:-1]]
+    return cells, {number: (file, name) for number, file, name in links}
+
+
+@pytest.mark.parametrize("path", [FEATURES, FROZEN], ids=lambda path: path.name)
+def test_each_cell_of_the_table_of_features_names_a_test_or_says_that_it_has_none(path):
+    cells, tests = cells_and_tests(path)
+    for file, name in tests.values():
+        assert f"def {name}(" in (path.parent / file).read_text("utf-8"), f"{file} lacks {name}"
     assert cells
     for cell in cells:
-        assert cell == "–" or cell.endswith(("(untested)", *(f"][{number}]" for number, *_ in tests)))
+        assert cell == "–" or cell.endswith(("(untested)", *(f"][{number}]" for number in tests)))
+
+
+def test_a_stable_feature_has_a_test_in_real_clusters():
+    cells, tests = cells_and_tests(FEATURES)
+    stable = [cell for cell in cells if "stable" in cell]
+    assert stable
+    for cell in stable:
+        file, _ = tests[cell.removeprefix("[stable][").removesuffix("]")]
+        assert file.startswith("../../tests/real/"), file
 
 
 def test_the_scheduled_workflow_has_each_supported_istio():
