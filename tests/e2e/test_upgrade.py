@@ -114,9 +114,8 @@ async def test_an_upgrade_and_a_rollback_lose_no_request(two_api_servers, cluste
             return ended.stdout + ended.stderr
 
         calling = [asyncio.create_task(asyncio.to_thread(call, *each)) for each in calls]
-        _, rollback, *by_helm = commands(
-            section("docs/platform/upgrade.md", "Upgrade and roll back")
-        ).splitlines()
+        script = commands(section("docs/platform/upgrade.md", "Upgrade and roll back"))
+        _, rollback, *by_helm = filter(None, script.splitlines())
         upgrade = "\n".join(by_helm)
         for cluster, operator in ((east, in_east), (west, there)):
             await asyncio.to_thread(operator.run, f"{upgrade} --set image.repository={_NEW}")

@@ -1,5 +1,6 @@
 """Every command in the manual is run by some test."""
 
+import re
 import subprocess
 
 from tests.support.rigs.documented import ON_KIND, ROOT, RUN_BY, TUTORIAL, commands, with_commands
@@ -44,3 +45,15 @@ def test_bash_can_read_the_commands_that_need_kind():
         (text,) = commands(*section)
         done = subprocess.run(["bash", "-n"], input=text, capture_output=True, text=True, check=False)
         assert (done.returncode, done.stderr) == (0, ""), section
+
+
+def test_no_block_undoes_its_own_work_if_it_is_pasted_whole():
+    """The reader must also get to read what a drain prints before the links go."""
+    does = r"peerd (install|join|machine add|multicluster (link|drain)) |helm (install|upgrade) peerd "
+    undoes = r"peerd (leave|uninstall|machine remove|multicluster unlink) |helm .*(rollback|uninstall) "
+    both = [
+        (page, heading)
+        for page, heading, text in with_commands()
+        if re.search(does, text) and re.search(undoes, text)
+    ]
+    assert both == []
