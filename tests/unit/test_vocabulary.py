@@ -8,7 +8,7 @@ from peerd.model.mode import RunMode
 from tests.support.rigs.documented import BLOCK, ROOT
 
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/start/*.md")), *sorted(ROOT.glob("docs/apps/*.md"))]
-EXPLAINED = {"link", "card", "hop", "ordinary name", "global name"}
+EXPLAINED = {"link", "peer", "card", "hop", "ordinary name", "global name"}
 COMMON = {"global Service", "flat network", "problem", "step", "member", "commit"}
 """Words of the glossary that Istio or plain English has too."""
 _GLOSSARY = (ROOT / "docs/reference/glossary.md").read_text("utf-8")
@@ -30,10 +30,34 @@ def test_a_new_users_page_needs_no_glossary(page):
 
 
 def test_the_search_finds_each_form_of_a_term_but_not_code():
-    text = "In `split`, peerd gives pinned Peers a second\nid. See [this](mirrors.md) and `--bridge`."
-    assert own_words(text) == {"split", "pin", "peer", "second id"}
+    text = "In `split`, peerd gives pinned Standbys a second\nid. See [this](mirrors.md) and `--bridge`."
+    assert own_words(text) == {"split", "pin", "standby", "second id"}
 
 
 def test_the_concepts_explain_the_allowed_words():
     page = (ROOT / "docs/start/concepts.md").read_text("utf-8")
     assert set(re.findall(r"\*\*(.+?)\*\*", page)) == EXPLAINED
+
+
+def test_the_guides_leave_the_frozen_modes_to_their_own_page():
+    """Only a change of the mode leads through them."""
+    guides = (page for part in ("platform", "optional") for page in ROOT.glob(f"docs/{part}/*.md"))
+    naming = {
+        page.name for page in guides if own_words(page.read_text("utf-8")) & {"split", "beside", "both"}
+    }
+    assert naming == {"split-routes.md", "migration.md"}
+
+
+@pytest.mark.parametrize(
+    "phrase",
+    [
+        r"renew(s|ed)? (\w+ ){0,3}connections?\b|connections? (is|are) renewed",  # Envoys reconnect
+        r"mirrors? (a |the )?(routes?|requests)\b",  # shadow traffic
+        r"mirror of Istio",  # another registry
+    ],
+)
+def test_renewal_and_mirror_have_one_meaning(phrase):
+    """Generated pages repeat the texts of the program."""
+    texts = {page.name: page.read_text("utf-8") for page in ROOT.glob("docs/*/*.md")}
+    written = {name: " ".join(text.split()) for name, text in texts.items() if "<!-- Generated" not in text}
+    assert [name for name, text in written.items() if re.search(phrase, text)] == []
