@@ -5,6 +5,7 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
+from peerd.limits import RENEWED_NAMES
 from peerd.model.address import Locality
 from peerd.model.federation import Capacity, FederatedService
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS, DRAIN_SECONDS
@@ -60,7 +61,7 @@ def test_a_new_replica_takes_the_stored_count_and_an_older_one_follows_in_steps(
 def test_renewals_that_can_wait_take_turns_of_the_budget():
     announced = list(steps(begun(*map(str, range(600)), is_urgent=False), 50))
     starts = Counter(now for now, parts in announced if parts == 1)
-    assert (starts.total(), max(starts.values())) == (600, 40)
+    assert (starts.total(), max(starts.values())) == (600, 2 * RENEWED_NAMES.value)  # a turn has 2 s
 
 
 @pytest.mark.parametrize("second", [1, 5, 7, 30, 67, 71, 73, 100])

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from peerd.limits import MEASURED_PATHS
+from peerd.limits import GATEWAY_PROBES, MEASURED_PATHS
 from peerd.model.routing import Health, ProbedLink
 from peerd.probes.base import SynCount
 from peerd.probes.checks import NO_ANSWER
@@ -182,6 +182,19 @@ async def test_one_slow_gateway_among_fifty_clusters_gets_at_most_twice_the_prob
     rig.opened.clear()
     await asyncio.sleep(180)
     assert 0 < rig.opened[A] <= 2 * rig.opened[B]
+
+
+@on_bad_network
+async def test_a_gateway_with_many_suspects_gets_only_our_share_of_the_probes(rig):
+    addresses = {"west": A, "north": B} | {f"peer-{n}": f"198.51.100.{n}" for n in range(38)}
+    await rig.watch(*(path(ip, name=peer) for peer, ip in addresses.items()))
+    rig.prober.links([(f"istio-eastwest/{peer}", ProbedLink(names_suspects=True)) for peer in addresses])
+    rig.add_services(*(f"shop/s{n}" for n in range(500)), is_suspect=True)
+    await asyncio.sleep(60)  # the burst is over
+    rig.opened.clear()
+    await asyncio.sleep(100)
+    share = 100 * GATEWAY_PROBES.value / len(addresses)
+    assert share / 2 < rig.opened[A] - rig.opened[B] < 1.5 * share
 
 
 @pytest.mark.parametrize("seconds", [1, 4, 12, 100])
