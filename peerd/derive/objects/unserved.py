@@ -50,7 +50,7 @@ class Unserved:
         if not targets or not self._is_ours(ctx, policy):
             return {}
         where = name_of("AuthorizationPolicy", policy)
-        return keyed([UnservedProblem.PolicyNotEnforced(where, "spec.targetRefs", some_of(targets))])
+        return keyed([UnservedProblem.PolicyWithoutProxy(where, "spec.targetRefs", some_of(targets))])
 
     def _is_shared_and_open(self, ctx: Context, reference: TargetReference, namespace: str) -> bool:
         """Excuse a Service without endpoints here, because the cluster that has them judges the calls."""

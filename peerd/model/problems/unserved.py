@@ -8,7 +8,7 @@ class UnservedProblem(Area):
 
     guide = "platform/standalone.md#know-what-needs-an-istiod"
 
-    PolicyNotEnforced = Error[str](
+    PolicyWithoutProxy = Error[str](
         "no waypoint enforces this policy for {targets}, so callers that it should refuse get through",
         "give the target a waypoint with the label istio.io/use-waypoint, or select its Pods with a selector",
         without_istiod="replace targetRefs with a selector for the Pods, and use only identities,"

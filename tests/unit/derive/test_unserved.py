@@ -42,14 +42,14 @@ def levels(cluster, place=POLICY):
     return [(each.code, each.severity) for each in cluster.problems(place)]
 
 
-@pytest.mark.provokes("PolicyNotEnforced")
+@pytest.mark.provokes("PolicyWithoutProxy")
 @pytest.mark.parametrize("action", ["ALLOW", "DENY", "CUSTOM"])
 @pytest.mark.parametrize("mode", [*WITHOUT_ISTIOD, RunMode.ADDON])
 def test_a_policy_for_a_service_without_a_waypoint_is_an_error(mode, action):
     east = shop(
         mode, build.reviews(behind="none"), build.SERVER, build.policy(build.TO_SERVICE, action=action)
     )
-    assert levels(east) == [("PolicyNotEnforced", Level.ERROR)]
+    assert levels(east) == [("PolicyWithoutProxy", Level.ERROR)]
     east.apply([gone("AuthorizationPolicy", "shop", "rule")])
     assert not east.problems(POLICY)
 
@@ -58,7 +58,7 @@ def test_a_policy_for_a_service_without_a_waypoint_is_an_error(mode, action):
 @pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
 def test_a_waypoint_of_istio_enforces_a_policy_only_with_an_istiod(mode, target):
     east = shop(mode, build.reviews(), build.SERVER, *build.waypoint(), build.policy(target))
-    assert ("PolicyNotEnforced" in east.codes(POLICY)) is (mode is RunMode.STANDALONE)
+    assert ("PolicyWithoutProxy" in east.codes(POLICY)) is (mode is RunMode.STANDALONE)
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_the_waypoint_of_another_controller_needs_no_istiod(target):
 def test_only_the_open_targets_of_a_policy_are_named():
     policy = build.policy(build.TO_SERVICE, TO_INGRESS)
     east = shop(RunMode.STANDALONE, build.reviews(), *other_waypoint(), gateway("nginx"), policy)
-    assert east.problems(POLICY) == [Reported("PolicyNotEnforced", "for Gateway door,")]
+    assert east.problems(POLICY) == [Reported("PolicyWithoutProxy", "for Gateway door,")]
 
 
 @pytest.mark.parametrize(
