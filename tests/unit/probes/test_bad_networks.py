@@ -190,6 +190,7 @@ async def test_a_gateway_with_many_suspects_gets_only_our_share_of_the_probes(ri
     await rig.watch(*(path(ip, name=peer) for peer, ip in addresses.items()))
     rig.prober.links([(f"istio-eastwest/{peer}", ProbedLink(names_suspects=True)) for peer in addresses])
     rig.add_services(*(f"shop/s{n}" for n in range(500)), is_suspect=True)
+    rig.add_services("shop/well", link="istio-eastwest/north")
     await asyncio.sleep(60)  # the burst is over
     rig.opened.clear()
     await asyncio.sleep(100)
