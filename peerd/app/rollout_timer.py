@@ -17,8 +17,7 @@ from peerd.model.clock import Clock
 from peerd.model.kube.core import Service
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.rollout import Rollout, RolloutKey, WaypointComparison, is_of_parent, joined, lends_to
-from peerd.model.service_details import ServiceDetails
-from peerd.publish.service_conditions import DETAILS
+from peerd.model.service_details import DETAILS, ServiceDetails
 
 _INTERVAL = 1.0  # seconds
 

@@ -80,8 +80,8 @@ from peerd.model.mode import RunMode
 from peerd.model.record import shared
 from peerd.model.rollout import Rollout, RolloutKey
 from peerd.model.routing import Probed
+from peerd.model.service_details import DETAILS
 
-_NO_STATUS = Service().status
 _RECENT_PODS = 256  # a list is sorted by name, so similar Pods follow each other
 
 # One change for the engine: an input, a key, and the record (None deletes it).
@@ -264,8 +264,8 @@ class Inputs:
                 yield self.mesh_texts, name, obj.data.get("mesh") if isinstance(obj, ConfigMap) else None
             case "ServiceExport" if not self._settings.service_exports:
                 return
-            case "Service" if isinstance(obj, Service):  # peerd writes its status, and must not follow that
-                yield self.services, name, replace(obj, status=_NO_STATUS)
+            case "Service" if isinstance(obj, Service):
+                yield self.services, name, _without_our_status(obj)
             case _ if kind in ATTACHED_KINDS:
                 is_unapplied = self._settings.mode is RunMode.STANDALONE  # then it must change no call
                 yield self.unapplied if is_unapplied else self.attached, f"{kind}/{name}", obj
@@ -312,3 +312,12 @@ class Inputs:
 
 def _addresses(allocation: Allocation | None) -> tuple[bytes, ...]:
     return () if allocation is None else tuple(filter(None, (allocation.ipv4, allocation.ipv6)))
+
+
+def _without_our_status(service: Service) -> Service:
+    """Drop the status that peerd writes itself, or each write would derive the Service again.
+
+    Only a running rollout window stays, because a new process continues it.
+    """
+    kept = (to for to in service.status.conditions if to.type == DETAILS and '"rollouts"' in to.message)
+    return replace(service, status=replace(service.status, conditions=tuple(kept)))

@@ -23,8 +23,8 @@ from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
-from peerd.model.service_details import ServiceDetails
-from peerd.publish.service_conditions import DETAILS, FEDERATED, NO_WAY, REACHABLE, ROUTED
+from peerd.model.service_details import DETAILS, ServiceDetails
+from peerd.publish.service_conditions import FEDERATED, NO_WAY, REACHABLE, ROUTED
 from peerd.sources.decode import DecodeError, decode_checked
 from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload

@@ -3,6 +3,8 @@
 from peerd.model.record import Record
 from peerd.model.rollout import Rollout
 
+DETAILS = "peering.peerd.io/Details"
+
 
 class ServiceDetails(Record, frozen=True, rename="camel", omit_defaults=True):
     """As JSON, this is the message of the condition `peering.peerd.io/Details`."""

@@ -19,10 +19,10 @@ from peerd.model.kube.meta import StatusCondition
 from peerd.model.printable import some
 from peerd.model.record import Record, shared
 from peerd.model.routing import Effect, Reason
-from peerd.model.service_details import ServiceDetails
+from peerd.model.service_details import DETAILS, ServiceDetails
 from peerd.model.troubles import CallState, Loss, Trouble
 from peerd.publish.call_troubles import called_clusters, trouble_of
-from peerd.publish.service_conditions import AS_USUAL, DETAILS, MOVED, ROUTED
+from peerd.publish.service_conditions import AS_USUAL, MOVED, ROUTED
 
 log = structlog.get_logger("peerd.calls")
 

@@ -15,13 +15,12 @@ from peerd.limits import FAULT_REWRITES, STATUS_NAMES
 from peerd.model.federation import FederatedName
 from peerd.model.kube.meta import ObjectKey, StatusCondition
 from peerd.model.routing import LOSSY, ClusterRoute, Effect, Reason, Route, effect_of
-from peerd.model.service_details import ServiceDetails
+from peerd.model.service_details import DETAILS, ServiceDetails
 from peerd.model.troubles import Loss
 from peerd.model.work_budget import Work, WorkBudget
 from peerd.publish.conditions import PROBLEM, Condition
 from peerd.publish.service_conditions import (
     BACKEND_CUT_OFF,
-    DETAILS,
     FEDERATED,
     MOVED,
     NO_WAY,

@@ -24,7 +24,7 @@ from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.waypoints import ClosedProblem, RefusedProblem
 from peerd.model.routing import LOSSY, REFUSALS, Effect, Reason
-from peerd.model.service_details import ServiceDetails
+from peerd.model.service_details import DETAILS, ServiceDetails
 from peerd.publish.call_troubles import UNREADY
 from peerd.publish.conditions import PROBLEM, Condition, false, problem, true
 
@@ -32,7 +32,6 @@ FEDERATED = "peering.peerd.io/Federated"
 REACHABLE = "peering.peerd.io/Reachable"
 ROUTED = "peering.peerd.io/Routed"
 TAKEOVER = "peering.peerd.io/Takeover"
-DETAILS = "peering.peerd.io/Details"
 CONFLICT = "Conflict"
 """This condition type and its reasons come from the Multi-Cluster Services API (decision D32)."""
 
@@ -182,7 +181,7 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         cluster=cluster,
         hosts=_hosts(names),
         exporters=max((each.clusters for each in names), key=len),
-        routed_host=name.host if name.mode.describes_ordinary_name else "",
+        routed_host=name.host if name.mode.has_mirrors or _is_ordinary(name) else "",
         called=name.called,
         called_here=name.here and bool(name.others),
         steered=bool(name.steered_by),
@@ -201,8 +200,11 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
 
 def _main(names: Sequence[FederatedName]) -> FederatedName | None:
     """Return the name that `Routed` describes. If the ordinary one is shared, callers use that."""
-    ordinary = (name for name in names if name.is_local and name.mode.describes_ordinary_name)
-    return _worst(ordinary) or _worst(names)
+    return _worst(filter(_is_ordinary, names)) or _worst(names)
+
+
+def _is_ordinary(name: FederatedName) -> bool:
+    return name.is_local and name.mode.describes_ordinary_name
 
 
 def _worst(names: Iterable[FederatedName]) -> FederatedName | None:

@@ -44,8 +44,11 @@ def test_a_released_inventory_file_is_read_completely(file):
 
 @samples("description*.yaml")
 def test_a_released_description_installs_the_same_releases_with_the_same_values(file):
-    description, _ = read_install_file(file.read_bytes())
-    now = {each.name: msgspec.to_builtins(each) for each in releases(description)}
+    """Helm keeps a value that an upgrade leaves out. So what a first installation implies changes none."""
+    read = (read_install_file(file.read_bytes(), sees_cluster=sees)[0] for sees in (False, True))
+    now, implied = ({each.name: msgspec.to_builtins(each) for each in releases(to)} for to in read)
+    assert implied.keys() == now.keys()
+    assert contains(now, implied)
     # The same charts in new default places: Istio has moved its own, and ours come with the package.
     earlier = {
         "https://blob.istio.io/istio-release/charts": "https://istio-release.storage.googleapis.com/charts",

@@ -13,11 +13,12 @@ from peerd.derive.imports.health import link_health
 from peerd.explain.derived import details_of
 from peerd.model.kube.gateway import Gateway
 from peerd.model.routing import Health, PathQuality
+from peerd.model.service_details import DETAILS
 from peerd.model.steps import run_to_end
 from peerd.observe import debug, metrics
 from peerd.observe.names import names_page
 from peerd.publish.gateway_conditions import CONNECTED, drained_in
-from peerd.publish.service_conditions import DETAILS, ROUTED
+from peerd.publish.service_conditions import ROUTED
 from tests.promises.samples import TENTH, contains, paths, promised
 from tests.support.builders.page_facts import peer, snapshot
 from tests.support.rigs.on_call import OnCall

@@ -35,6 +35,7 @@ for module, pattern in OPTIONAL.items():
         delattr(module, name)
         if name in getattr(module, "__all__", ()):
             module.__all__.remove(name)
+os.process_cpu_count = os.cpu_count  # as `os` defines it without sched_getaffinity
 sys.modules["yaml._yaml"] = None  # PyYAML without libyaml
 
 import peerd

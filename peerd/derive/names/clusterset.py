@@ -22,14 +22,15 @@ def clusterset_host(name: str, namespace: str) -> str:
 def all_ports(port_lists: Iterable[tuple[FederatedPort, ...]]) -> tuple[FederatedPort, ...]:
     """Merge a service's port lists from all clusters. The list of the oldest service must come first.
 
-    A port is left out if an earlier port has the same name or number.
+    A port is left out if an earlier list has a port of the same name or number.
     """
     ports: list[FederatedPort] = []
     names: set[str] = set()
     numbers: set[int] = set()
-    for port in (port for each in port_lists for port in each):
-        if port.name not in names and port.number not in numbers:
-            ports.append(port)
-            names.add(port.name)
-            numbers.add(port.number)
+    for each in port_lists:
+        for port in each:
+            if port.name not in names and port.number not in numbers:
+                ports.append(port)
+                numbers.add(port.number)
+        names.update(port.name for port in ports)  # in a directory, a Service may have several unnamed ports
     return tuple(ports)

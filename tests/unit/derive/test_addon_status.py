@@ -11,7 +11,8 @@ from peerd.model.changes import IstiodChange, MirrorSyncChange
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Probed, ProbedAddress
-from peerd.publish.service_conditions import DETAILS, FEDERATED, ROUTED, service_conditions
+from peerd.model.service_details import DETAILS
+from peerd.publish.service_conditions import FEDERATED, ROUTED, service_conditions
 from peerd.publish.steady_names import SteadyNames
 from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import UNSAFE

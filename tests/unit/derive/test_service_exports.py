@@ -69,11 +69,9 @@ def with_ports(created, **numbers):
 
 
 def test_the_name_has_the_ports_of_all_clusters_and_the_oldest_wins_a_conflict():
-    """The global name, in contrast, has only the ports of the oldest Service."""
     in_west = with_ports("2026-02-01T00:00:00Z", http=8080, admin=9000)
     east = linked(with_ports("2026-01-01T00:00:00Z", http=80), EXPORT, west=[in_west, EXPORT, REMOTE_POD])
-    assert ports(east, NAME) == [80]
-    assert ports(east, EXPORTED) == [80, 9000]
+    assert ports(east, NAME) == ports(east, EXPORTED) == [80, 9000]
     (workload,) = east.workloads_of(EXPORTED)
     (offered,) = [entry.ports for entry in workload.services if entry.service == EXPORTED]
     assert [port.service_port for port in offered] == [9000]

@@ -9,7 +9,8 @@ from peerd.model.address import (
     NamespacedHostname,
     NetworkAddress,
 )
-from tests.support.rigs.derived import derive, diagnostics, service, workload
+from tests.support.rigs.derived import derive, service, workload
+from tests.support.rigs.derived import diagnostics as all_diagnostics
 
 WORLD = """
     apiVersion: gateway.networking.k8s.io/v1
@@ -53,6 +54,11 @@ USES = "istio.io/use-waypoint: wp"
 ADDRESS = GatewayAddress(NetworkAddress("", b"\x0a\x00\x01\x01"), 15008)
 CANARY = GatewayAddress(NetworkAddress("", b"\x0a\x00\x01\x02"), 15008)
 KEY = "shop/s.shop.svc.cluster.local"
+
+
+def diagnostics(seen):
+    """These clusters have no istiod, so a waypoint without a Pod is reported too."""
+    return [each for each in all_diagnostics(seen) if each.code != "GatewayNotServed"]
 
 
 def world(**changes):

@@ -129,5 +129,5 @@ def test_work_of_a_change_does_not_grow_with_the_cluster():
         follower.world.apply([pod("web-5", "web", "10.0.0.5", ready=False)])
         commit = finish(follower.world)
         assert [name for name, _ in commit.addresses] == ["Kubernetes//Pod/shop/web-5"]
-        # One function runs for the Pod itself, and one for the capacity of its Service.
-        assert follower.world.transformations - before == 2
+        # One function runs for the Pod itself, and two for the capacity of its Service and its ports.
+        assert follower.world.transformations - before == 3

@@ -92,13 +92,13 @@ async def test_envoy_ends_with_a_companion_that_is_killed(tmp_path, directory):
     first = await start(tmp_path)
     envoy = await envoy_of(directory)
     first.kill()
-    await first.wait()
+    await first.communicate()
     await ended(envoy)
     (directory / ADMIN_SOCKET).unlink()
     second = await start(tmp_path)
     assert _runs(await envoy_of(directory))
     second.kill()
-    await second.wait()
+    await second.communicate()
 
 
 async def test_an_envoy_that_was_left_over_is_ended_first(tmp_path, directory):
@@ -108,7 +108,7 @@ async def test_an_envoy_that_was_left_over_is_ended_first(tmp_path, directory):
     assert await orphan.wait() == 0
     await envoy_of(directory)
     companion.send_signal(signal.SIGKILL)
-    await companion.wait()
+    await companion.communicate()
 
 
 async def test_a_second_companion_in_a_directory_is_refused(tmp_path, directory):
@@ -120,5 +120,5 @@ async def test_a_second_companion_in_a_directory_is_refused(tmp_path, directory)
     assert b"give this one a directory of its own" in errors
     assert _runs(envoy)
     first.kill()
-    await first.wait()
+    await first.communicate()
     os.kill(envoy, signal.SIGTERM) if _runs(envoy) else None

@@ -225,7 +225,7 @@ def test_a_budget_has_one_bound():
     """The API server refuses a budget with both minAvailable and maxUnavailable."""
     manifests = workloads(gateway(), {"podDisruptionBudget": {"spec": {"minAvailable": 1}}}, INSTALLATION)
     budget = only(manifests, DISRUPTION_BUDGET)
-    assert budget["spec"].keys() == {"minAvailable", "selector"}
+    assert budget["spec"].keys() == {"minAvailable", "selector", "unhealthyPodEvictionPolicy"}
 
 
 def test_a_gateway_with_a_problem_keeps_its_addresses():

@@ -13,11 +13,11 @@ from peerd.model.older_versions import service_details
 from peerd.model.problems.catalogue import AREAS, PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import ClusterRoute, Reason, Route
+from peerd.model.service_details import DETAILS
 from peerd.publish.conditions import PROBLEM
 from peerd.publish.events import TRANSITION_REASONS
 from peerd.publish.service_conditions import (
     CONFLICT,
-    DETAILS,
     FEDERATED,
     REACHABLE,
     ROUTED,

@@ -203,7 +203,7 @@ spec:
             - ALL
         resources:
           requests:
-            cpu: 100m
+            cpu: 250m
             memory: 128Mi
           limits:
             memory: 4Gi
