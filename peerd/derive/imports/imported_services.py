@@ -272,7 +272,7 @@ class Imports:
             return imported, False
         origin = source.origin_of(imported.service.resource_name)
         if origin != imported.origin:
-            imported = msgspec.structs.replace(imported, origin=_as_healthy_as(origin, imported.origin))
+            imported = msgspec.structs.replace(imported, origin=_as_fresh_as(origin, imported.origin))
         return imported, source.may_follow
 
     def _lacks_health(self, key: ImportKey) -> bool | None:
@@ -284,7 +284,7 @@ class Imports:
         if any(place.network != source.network for place in imported.service.capacity):
             return None
         is_only_health = Health.NO_ADDRESS not in {old.gateway_health, new.gateway_health}
-        return old != new if old == new or (is_only_health and _as_healthy_as(new, old) == new) else None
+        return old != new if old == new or (is_only_health and _as_fresh_as(new, old) == new) else None
 
     def _derive_again(self, keys: Iterable[ImportKey]) -> None:
         self.table.dirty.update(dict.fromkeys(keys))
@@ -490,7 +490,7 @@ def _same_permissions(old: Source, new: Source) -> bool:
 def _only_probes_differ(old: Source, new: Source) -> bool:
     """Return whether a peer has only another health. If its gateway comes or goes, no import can wait."""
     has_address = {each.origin.gateway_health is not Health.NO_ADDRESS for each in (old, new)}
-    return len(has_address) == 1 and new == _probed_like(new, old, _as_healthy_as(new.origin, old.origin))
+    return len(has_address) == 1 and new == _probed_like(new, old, _as_fresh_as(new.origin, old.origin))
 
 
 def _probed_like(model: Source, source: Source, origin: Origin) -> Source:
@@ -516,11 +516,15 @@ def _as_healthy_as(model: Origin, origin: Origin) -> Origin:
     )
 
 
+def _as_fresh_as(model: Origin, origin: Origin) -> Origin:
+    """Also copy `stale`, because a link breaks and returns with its peer, and must not hurry its calls."""
+    return msgspec.structs.replace(_as_healthy_as(model, origin), stale=model.stale)
+
+
 def _weighed_like(model: Origin, origin: Origin) -> Origin:
     """Return *origin* with those fields of *model* that only decide how many calls its endpoints get."""
     return msgspec.structs.replace(
-        _as_healthy_as(model, origin),
-        stale=model.stale,
+        _as_fresh_as(model, origin),
         share=model.share,
         locality=model.locality,
         admission=model.admission,

@@ -1,9 +1,13 @@
 """A peer's new health reaches a name at once if that ends failing calls. Otherwise it waits for its turn."""
 
 import pytest
+from msgspec.structs import replace
 
 from peerd.derive.imports.waiting_health import Urgency
+from peerd.model.changes import PeerChange
+from peerd.model.federation import Freshness
 from tests.support.builders.kube_objects import HTTP
+from tests.support.rigs.addon import BY_RULE, Addon
 from tests.support.rigs.clusters import service
 from tests.support.rigs.routing import FAILING, GLOBAL, RECOVERING, Mesh, percent, pods, scale
 
@@ -30,6 +34,18 @@ def test_a_return_waits_unless_the_other_pods_are_too_few(pods_in_west, at_once)
     mesh.east.world.waiting_health.release(Urgency.MOVE, 1)
     mesh.east.apply([])
     assert percent(mesh).keys() == {"north", "west"}
+
+
+@pytest.mark.parametrize("mode", [Mesh, Addon])
+def test_a_link_that_breaks_and_returns_does_not_hurry_the_return_of_calls(mode):
+    mesh = Addon(service("reviews", BY_RULE)) if mode is Addon else Mesh()
+    mesh.east.world.let_health_wait()
+    mesh.probed("west", FAILING)
+    mesh.probed("west", RECOVERING)
+    live = next(to for to in reversed(mesh.east.inputs) if isinstance(to, PeerChange) and "west" in str(to))
+    for change in (replace(live, view=replace(live.view, freshness=Freshness.STALE)), live):
+        mesh.east.apply([change])
+        assert mesh.east.world.waiting_health.count(Urgency.MOVE) == 1
 
 
 def test_the_only_peer_with_a_port_does_not_wait():
