@@ -3,12 +3,12 @@
 When a replica of our gateway goes, the Envoys of peers renew their connections, and so do ours that call
 through it. When connections to a peer have fallen silent, ours renew those that were open at that time.
 
-A gateway's only replica may be unready just because it is busy. New connections would reach it too, so peers
-renew theirs only once another replica is ready.
+A replica that fails its readiness probe may just be busy, and its node still answers for its connections.
+So it counts as gone only after a minute in which another one was ready. Peers also wait for a ready replica.
 """
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from math import inf
 from typing import Protocol
@@ -22,7 +22,7 @@ from peerd.model.clock import Clock
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.retry import TokenBucket
-from peerd.model.routing import OWN_GATEWAY, Reason, Renewed
+from peerd.model.routing import OWN_GATEWAY, Reason, Renewed, ReplicaState
 from peerd.model.work_budget import WorkBudget
 from peerd.peering.core.connection_renewals import RenewalCounts
 
@@ -31,6 +31,7 @@ log = structlog.get_logger("peerd.probe")
 _INTERVAL = 0.25  # seconds
 _REMOVED_SECONDS = 5.0  # istiod may never tell Envoys of a shorter removal, so their connections would stay
 _REPLICAS_APART = 8.0  # seconds between the verdicts of two replicas that a path is lossy
+_BUSY_SECONDS = 60.0
 _LIMIT_SECONDS = 600.0  # the period of CONNECTION_RENEWALS
 _SAME_SILENCE = 3.0  # seconds; the addresses of one gateway report one silence up to this much apart
 
@@ -73,7 +74,8 @@ class DeadConnections:
         self._removed_at: dict[_Key, float] = {}
         self._counts = RenewalCounts[_Key](budget)
         self._has_read_store = False
-        self._replicas: dict[str, bool] = {}  # of our gateway, and whether each stops
+        self._replicas: dict[str, ReplicaState] = {}  # of our gateway
+        self._busy_since: dict[str, float] = {}
         self._unready: set[str] = set()  # those whose loss the peers have not been told of
         self._has_work = asyncio.Event()
         # By gateway:
@@ -91,27 +93,37 @@ class DeadConnections:
                 self._pools.setdefault(key, _Pool(gateway, now)).gateway = gateway
         self._follow_hop(commit, now)
         if commit.gateway_replicas:
-            self._follow_replicas(commit, now)
+            self._follow_replicas(commit.gateway_replicas, now)
 
-    def _follow_replicas(self, commit: Commit, now: float) -> None:
-        had_none = not self._has_ready_replica()
-        for pod, is_stopping in commit.gateway_replicas:
-            if is_stopping is not None:
-                self._replicas[pod] = is_stopping
+    def _follow_replicas(self, changes: Iterable[tuple[str, ReplicaState | None]], now: float) -> None:
+        had_none, one_stops = not self._has_ready_replica(), False
+        for pod, state in changes:
+            one_stops |= state is ReplicaState.STOPPING
+            self._busy_since.pop(pod, None)
+            if state is None:
+                if self._replicas.pop(pod, None) in {ReplicaState.READY, ReplicaState.BUSY}:
+                    self._wanted[OWN_GATEWAY] = now
+                    self._unready.add(pod)
+            elif state is not ReplicaState.BUSY:
+                self._replicas[pod] = state
                 if had_none:
                     self._unready.discard(pod)  # it is back, and so are its connections
-            elif not self._replicas.pop(pod, False):
-                self._wanted[OWN_GATEWAY] = now
-                self._unready.add(pod)
+            elif pod in self._replicas:  # otherwise it is starting, and has no connection yet
+                self._replicas[pod], self._busy_since[pod] = state, now
         if had_none and self._unready and self._has_ready_replica():
             self._wanted[OWN_GATEWAY] = now
-        if any(is_stopping for _, is_stopping in commit.gateway_replicas):
-            # This has no limit, because a Pod stops only once, and its drain does not wait.
+        if one_stops:  # this has no limit, because a Pod stops only once, and its drain does not wait
             self._renew_own_gateway("a replica of our gateway stops", is_urgent=True)
         self._has_work.set()
 
     def _has_ready_replica(self) -> bool:
-        return not all(self._replicas.values())
+        return ReplicaState.READY in self._replicas.values()
+
+    def _give_up_busy_replicas(self, now: float) -> None:
+        if not self._has_ready_replica():
+            self._busy_since = dict.fromkeys(self._busy_since, now)
+        elif gone := [(pod, None) for pod, since in self._busy_since.items() if now - since >= _BUSY_SECONDS]:
+            self._follow_replicas(gone, now)
 
     def _follow_hop(self, commit: Commit, now: float) -> None:
         """Renew connections through the local hop once more, after their hostname has left a lossy peer.
@@ -148,11 +160,12 @@ class DeadConnections:
         while await self._has_work.wait():
             await asyncio.sleep(_INTERVAL)
             self.tick()
-            if not self._wanted and not self._removed_at and self._counts.next_due() is None:
+            if not (self._wanted or self._removed_at or self._busy_since) and self._counts.next_due() is None:
                 self._has_work.clear()
 
     def tick(self) -> None:
         now = self._clock.monotonic()
+        self._give_up_busy_replicas(now)
         gone = [key for key, time in self._removed_at.items() if now - time >= _REMOVED_SECONDS]
         reset = [key for key in gone if self._counts.parts(key)]
         for key in gone:  # Envoys have no connection left, so the count can start again

@@ -25,7 +25,7 @@ from peerd.model.hop import HopCallers, HopRelay, HopRoute, HopTarget
 from peerd.model.mirror import Mirror, Mirrored, MirrorKey, MirrorUse
 from peerd.model.record import Record
 from peerd.model.rollout import RolloutKey, WaypointComparison
-from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService
+from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService, ReplicaState
 from peerd.model.subset_addresses import Refusals, RemoteGroup, SubsetRoute
 from peerd.model.trust_domains import Refusal
 
@@ -110,8 +110,8 @@ class Commit(Record, frozen=True):
     mirror_uses: tuple[tuple[MirrorKey, MirrorUse | None], ...] = ()
     # For each `Spread` whose endpoints Envoys have: the link that they connect to, or OWN_GATEWAY.
     envoy_pools: tuple[tuple[tuple[str, str], str | None], ...] = ()
-    # Whether each ready or terminating Pod of our gateways terminates.
-    gateway_replicas: tuple[tuple[str, bool | None], ...] = ()
+    # The Pods of our gateways that may carry connections.
+    gateway_replicas: tuple[tuple[str, ReplicaState | None], ...] = ()
 
     # -- for our east-west gateways ----------------------------------------------------------------------
 

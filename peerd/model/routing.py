@@ -244,6 +244,14 @@ class Effect(StrEnum):
     FAILING = "failing"  # calls have no path that is known to work
 
 
+class ReplicaState(StrEnum):
+    """The state of a Pod of our gateway."""
+
+    READY = "ready"
+    BUSY = "busy"  # it fails its readiness probe
+    STOPPING = "stopping"
+
+
 class Route(Record, frozen=True):
     """One cluster's part in the calls of one name."""
 

@@ -2,15 +2,24 @@
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.pod_facts import PodFacts
 from peerd.model.kube.gateway import Gateway
+from peerd.model.routing import ReplicaState
 
 
-def gateway_replicas(engine: Engine, given: GivenWorkloads) -> Collection[str, bool]:
-    """Return whether each ready or terminating Pod of our gateways terminates, by `<namespace>/<name>`."""
+def gateway_replicas(engine: Engine, given: GivenWorkloads) -> Collection[str, ReplicaState]:
+    """Return the state of each Pod of our gateways by `<namespace>/<name>`. One on a lost node has none."""
 
-    def replicas(ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> dict[str, bool]:
+    def replicas(ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> dict[str, ReplicaState]:
         pods = (pod for gateway in gateways for pod in given.own_gateway.pods(ctx, gateway))
-        in_use = (pod for pod in pods if pod.healthy or pod.terminating)
-        return {f"{pod.shape.namespace}/{pod.name}": pod.terminating for pod in in_use}
+        return {f"{pod.shape.namespace}/{pod.name}": state for pod in pods if (state := _state(pod))}
 
     return engine.derive_many("replicas of our gateways", given.info.gateways, replicas)
+
+
+def _state(pod: PodFacts) -> ReplicaState | None:
+    if pod.terminating:
+        return ReplicaState.STOPPING
+    if pod.healthy:
+        return ReplicaState.READY
+    return ReplicaState.BUSY if pod.fails_probe else None

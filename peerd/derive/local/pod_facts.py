@@ -104,6 +104,7 @@ class PodFacts(Record, frozen=True):
     created: str
     terminating: bool
     revision: str = ""  # of the istiod that serves its proxy, if it says so
+    fails_probe: bool = False  # its kubelet calls it unready, so its node is alive
 
 
 class PodName(Record, frozen=True):
@@ -195,6 +196,11 @@ def is_ready(pod: Pod) -> bool:
     return False
 
 
+def _fails_probe(pod: Pod) -> bool:
+    """When a node is lost, Kubernetes changes only the condition `Ready` of its Pods, and not this one."""
+    return any(each.type == "ContainersReady" and each.status == "False" for each in pod.status.conditions)
+
+
 def pod_shape(pod: Pod) -> PodShape:
     meta = pod.metadata
     ports, declared = shared((named_ports(pod), declared_ports(pod)))
@@ -222,6 +228,7 @@ def pod_facts(
                 ServiceProblem.AddressInvalid(name_of("Pod", pod), "status.podIPs", text, "the Pod"),
             )
         addresses.append(address)
+    healthy = is_ready(pod)
     return (
         # The arguments here and in `Pods._workload` are positional, because a call with keyword arguments
         # would take four times as long.
@@ -234,12 +241,13 @@ def pod_facts(
             sys.intern(pod.spec.service_account_name),
             sys.intern(pod.spec.node_name),
             shared(workload_name(pod)),
-            is_ready(pod),
+            healthy,
             meta.annotations.get(REDIRECTION.name) == "enabled",
             pod.spec.host_network,
             sys.intern(meta.creation_timestamp),
             bool(meta.deletion_timestamp),
             sys.intern(meta.annotations.get(keys.REVISION, "")),
+            not healthy and _fails_probe(pod),
         ),
         (),
     )

@@ -9,9 +9,10 @@ from peerd.app.dead_connections import DeadConnections
 from peerd.derive.commit import Commit
 from peerd.limits import CONNECTION_RENEWALS
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.routing import OWN_GATEWAY, ClusterRoute, Reason, Renewed, Route
+from peerd.model.routing import OWN_GATEWAY, ClusterRoute, Reason, Renewed, ReplicaState, Route
 from peerd.model.work_budget import WorkBudget
 
+READY, BUSY, STOPPING = ReplicaState
 WEST, NORTH = (ObjectKey("istio-system", name) for name in ("west", "north"))
 REVIEWS, CART, SUBSET = ("reviews", "west"), ("cart", "west"), ("reviews 0", "west")
 POOLS = {REVIEWS: str(WEST), CART: str(WEST), ("reviews", "north"): str(NORTH), SUBSET: OWN_GATEWAY}
@@ -26,7 +27,7 @@ class Rig:
             self,
             lambda changes: self.steps.extend((self.now, to.key, to.parts) for to in changes),
         )
-        self.commit(envoy_pools=pools, gateway_replicas={"a": False, "b": False})
+        self.commit(envoy_pools=pools, gateway_replicas={"a": READY, "b": READY})
         self.wait(10)
 
     def monotonic(self):
@@ -77,13 +78,13 @@ def test_peers_keep_their_connections_to_a_gateways_only_replica_until_another_o
     next_ready, renewals
 ):
     rig = Rig({})
-    rig.commit(gateway_replicas={"b": True})
+    rig.commit(gateway_replicas={"b": STOPPING})
     rig.commit(gateway_replicas={"b": None})
     rig.for_peers.clear()
     rig.commit(gateway_replicas={"a": None})
     rig.wait(30)
     assert not rig.for_peers
-    rig.commit(gateway_replicas={next_ready: False})
+    rig.commit(gateway_replicas={next_ready: READY})
     rig.wait(30)
     assert len(rig.for_peers) == renewals
 
@@ -99,7 +100,11 @@ def test_a_name_that_left_the_peer_during_a_cut_already_has_new_connections(away
     assert rig.renewed_within(10) == renewed
 
 
-@pytest.mark.parametrize("states", [[None], [True], [True, None]], ids=["unready", "stops", "stops and goes"])
+@pytest.mark.parametrize(
+    "states",
+    [[None], [STOPPING], [STOPPING, None], [BUSY, None]],
+    ids=["lost", "stops", "stops and goes", "busy and lost"],
+)
 def test_a_replica_that_goes_renews_the_connections_of_peers_and_of_our_subsets_once(states):
     rig = Rig()
     for state in states:
@@ -108,18 +113,36 @@ def test_a_replica_that_goes_renews_the_connections_of_peers_and_of_our_subsets_
     assert (rig.renewed_within(15), len(rig.for_peers)) == ({SUBSET}, 1)
 
 
+def test_replicas_that_are_busy_in_turn_or_together_keep_their_connections():
+    rig = Rig()
+    for a, b, seconds in [(BUSY, READY, 50), (BUSY, BUSY, 300), (BUSY, READY, 20), (READY, BUSY, 50)]:
+        rig.commit(gateway_replicas={"a": a, "b": b})
+        rig.wait(seconds)
+    rig.commit(gateway_replicas={"b": READY, "starting": BUSY})
+    assert (rig.renewed_within(120), rig.for_peers) == (set(), [])
+
+
+def test_a_replica_that_stays_unready_beside_a_ready_one_loses_its_connections_once():
+    rig = Rig()
+    rig.commit(gateway_replicas={"a": BUSY})
+    assert (rig.renewed_within(75), len(rig.for_peers)) == ({SUBSET}, 1)
+    rig.commit(gateway_replicas={"a": None})
+    rig.wait(300)
+    assert len(rig.for_peers) == 1
+
+
 def test_a_rollout_renews_many_subsets_in_turn_and_a_new_replica_renews_none():
     rig = Rig({(f"subset {n}", "west"): OWN_GATEWAY for n in range(600)})
-    rig.commit(gateway_replicas={"c": False})
+    rig.commit(gateway_replicas={"c": READY})
     assert not rig.renewed_within(30)
-    rig.commit(gateway_replicas={"a": True})
+    rig.commit(gateway_replicas={"a": STOPPING})
     assert len(rig.renewed_within(25)) == 600
     assert max(Counter(time for time, *_ in rig.steps).values()) <= len(rig.steps) / 10
 
 
 def test_a_flapping_replica_causes_no_storm_and_its_last_loss_is_not_forgotten():
     rig = Rig()
-    for state in [None, False] * 30:
+    for state in [None, READY] * 30:
         rig.commit(gateway_replicas={"a": state})
         rig.wait(1)
     assert len(rig.for_peers) == CONNECTION_RENEWALS.value

@@ -1,6 +1,7 @@
 """Peers renew their connections only if these lead to a Pod that has left, and that does not end them."""
 
 import pytest
+from msgspec.structs import replace
 
 from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
@@ -48,15 +49,22 @@ def test_which_changes_renew_connections(change, renewals):
     assert list(finish(west.world).renewals) == renewals
 
 
+def failing_its_probe(change):
+    status = change.object.status
+    conditions = *status.conditions, replace(status.conditions[0], type="ContainersReady")
+    return replace(change, object=replace(change.object, status=replace(status, conditions=conditions)))
+
+
 @pytest.mark.parametrize(
     ("change", "states"),
     [
-        (gateway_pod(deletionTimestamp=CREATED), [True]),
+        (gateway_pod(deletionTimestamp=CREATED), ["stopping"]),
         (gateway_pod(ready=False), [None]),
+        (failing_its_probe(gateway_pod(ready=False)), ["busy"]),
         (gone("Pod", SYSTEM, "edge"), [None]),
         (gateway_pod("shop", deletionTimestamp=CREATED), []),
     ],
-    ids=["stops", "turns unready", "vanishes", "a tenant's Pod with its label stops"],
+    ids=["stops", "its node is lost", "fails its probe", "vanishes", "a tenant's Pod with its label stops"],
 )
 def test_each_way_in_which_a_replica_of_the_gateway_goes_is_noticed(change, states):
     west = Cluster("west", [system("west"), GATEWAY, gateway_pod()], mode=RunMode.ADDON)
