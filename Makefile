@@ -160,7 +160,7 @@ collect: $(STAMP)
 	$(BIN)/pytest $(CLUSTERS) --collect-only -qq | { grep -v '^tests/.*: [0-9]*$$' || true; }
 
 test-clusters: $(STAMP)  ## the tests that start programs
-	$(BIN)/pytest $(CLUSTERS) -n $(WORKERS) --dist loadfile --no-loadscope-reorder
+	$(BIN)/pytest $(CLUSTERS) -n $(WORKERS) --dist loadfile --no-loadscope-reorder --durations=20
 
 test-alone: $(STAMP)  ## the tests that mostly compute
 	$(BIN)/pytest $(ALONE)
