@@ -86,9 +86,9 @@ class Parts:
     """Returns the addresses of a host name. If this field is None, the system's resolver is used."""
     kube: "Kube | None" = None
     """The API server, if the objects come from one."""
+    disk: Disk = field(default_factory=Disk)
     pod: str = field(default_factory=lambda: os.environ.get("POD_NAME", ""))
     """The name of the Pod in which this peerd runs, if it runs in one."""
-    disk: Disk = field(default_factory=Disk)
     inventories: "tuple[Inventory, ...]" = ()
     memory_problems: Callable[[], tuple[Diagnostic, ...]] = tuple
     """Returns a warning while the process is near its memory limit."""

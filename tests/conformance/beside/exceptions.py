@@ -82,6 +82,12 @@ EXCEPTIONS: dict[str, Differs] = {
         f"{_GLOBAL}: endpoints",
         asks=(f"east calls {_GLOBAL}:90", f"west calls {_GLOBAL}:90"),
     ),
+    "conflict-ports": _differs(
+        _PORTS,
+        f"{_GLOBAL}: ports",
+        f"{_GLOBAL}: endpoints",
+        asks=(f"east calls {_GLOBAL}:90", f"west calls {_GLOBAL}:90"),
+    ),
     "endpoints-named-target-port": _differs(
         "the port's name finds each Pod's own number, as the wire's target 0 does; every endpoint is equal",
         f"{_GLOBAL}: ports",

@@ -11,6 +11,7 @@ from random import Random
 import pytest
 
 from peerd.kube.reflector import RETRY_LONGEST
+from peerd.model.kube.attached import ALL_UNREADABLE
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.kubernetes import KubernetesSource
 from tests.simulation.loop import run
@@ -46,7 +47,7 @@ class _Witness(RecordedSink):
     def apply(self, changes):
         for each in changes:
             key = (each.kind, each.key)
-            if each.object is None and key in self.objects:
+            if each.object is None and key in self.objects and each.key != ALL_UNREADABLE:
                 assert self._truth.gone[key] > self._believed[key], f"{key} was never deleted"
                 self._believed[key] = self._truth.gone[key]
             if each.kind == "Pod" and each.object is not None:

@@ -32,6 +32,9 @@ start:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -75,6 +78,9 @@ the waypoint is detached:
         capacity: 2 in flat
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:

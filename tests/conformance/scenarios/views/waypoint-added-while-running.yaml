@@ -65,6 +65,9 @@ bound to a waypoint:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -106,6 +109,9 @@ and off again:
         capacity: 1 in west
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:

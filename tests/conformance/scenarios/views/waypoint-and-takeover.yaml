@@ -62,6 +62,9 @@ start:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
 no local endpoints:
   east:
     services:
@@ -100,6 +103,9 @@ no local endpoints:
         waypoint: shop/wp
         identities:
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
 the local Service loses its waypoint:
   east:
     services:
@@ -133,3 +139,6 @@ the local Service loses its waypoint:
         scope: global and takeover
         distribution: PreferNetwork
         ports: '80'
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none

@@ -36,6 +36,9 @@ start:
         identities:
         - spiffe://cluster.local/ns/shop/sa/gate
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Gateway/shop/gate:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -73,6 +76,9 @@ start:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
 no local endpoints:
   west:
     services:
@@ -109,6 +115,9 @@ no local endpoints:
         identities:
         - spiffe://cluster.local/ns/shop/sa/gate
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Gateway/shop/gate:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -141,3 +150,6 @@ no local endpoints:
         waypoint: shop/wp
         identities:
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none

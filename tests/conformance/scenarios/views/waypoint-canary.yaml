@@ -36,6 +36,11 @@ start:
         - spiffe://cluster.local/ns/shop/sa/next
         - spiffe://cluster.local/ns/shop/sa/reviews
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/next:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:

@@ -30,6 +30,9 @@ start:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -72,6 +75,8 @@ the waypoint has no endpoint:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
       Service/shop/reviews:
       - 'its waypoint shop/wp has no healthy Pod: other clusters cannot reach it through that waypoint'
   east:
@@ -117,6 +122,9 @@ it is back:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
   east:
     services:
       shop/reviews.shop.mesh.internal:

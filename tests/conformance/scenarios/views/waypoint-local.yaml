@@ -57,6 +57,9 @@ start:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
 no local endpoints:
   east:
     services:
@@ -89,3 +92,6 @@ no local endpoints:
         waypoint: shop/wp
         identities:
         - spiffe://cluster.local/ns/shop/sa/wp
+    told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none

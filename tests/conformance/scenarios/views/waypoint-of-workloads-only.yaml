@@ -27,6 +27,8 @@ start:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
+      Gateway/shop/wp:
+      - only an istiod serves a Gateway of class istio-waypoint, and this cluster has none
       Service/shop/reviews:
       - waypoint shop/wp is for 'workload', not for services
       Service/shop/wp:

@@ -154,6 +154,8 @@ def of_ztunnels(records: Iterable[Service | Workload]) -> Iterator[tuple[Questio
     )
     client = replace(_CLIENT, network=next(ours).network)
     for service in [record for space in spaces.values() for record in space if isinstance(record, Service)]:
+        if service.name.startswith("autogen-nodes-"):
+            continue  # it stands for a peer's gateway, so nobody calls it by name
         of_waypoint = service.waypoint.destination.namespace if service.waypoint else SYSTEM
         needed = [record for name in {service.namespace, of_waypoint, SYSTEM} for record in spaces[name]]
         settings = replace(service, addresses=(), subject_alt_names=())
