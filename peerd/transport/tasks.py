@@ -36,14 +36,18 @@ async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
     If the task that ended has failed, its error is raised. If several tasks failed at once, their order in
     *tasks* decides which error is raised.
     """
+    # On Python 3.14, a cancelled `asyncio.wait` leaves a reference cycle between the tasks and their waiter.
+    ended = asyncio.Event()
+    for task in tasks:
+        task.add_done_callback(lambda _: ended.set())
     try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        await ended.wait()
+        done = [task for task in tasks if task.done()]
     finally:
         await cancel_all(*tasks)
     try:
-        for task in tasks:
-            if task in done:
-                task.result()
+        for task in done:
+            task.result()
     finally:
         del tasks, done, task  # a task holds the error: avoid a reference cycle with this frame (D61)
 

@@ -33,8 +33,9 @@ class CallChecks(Checks):
                 continue
             if "/weighted/" in workload.uid:
                 continue  # a copy has calls only while its original has; share_checks.py looks at copies
-            names = {each.service for each in workload.services}
-            called |= {name.partition("/")[2].partition(".")[0] for name in names}
+            # A dead path keeps the calls to a port that no working one has.
+            names = {(each.service, to.service_port) for each in workload.services for to in each.ports}
+            called |= {each.service.partition("/")[2].partition(".")[0] for each in workload.services}
             if not workload.uid.startswith("autogen"):
                 good |= names
                 continue
@@ -62,7 +63,7 @@ class CallChecks(Checks):
                 problem = (
                     f"{client.name} does not call {workload.uid}, which has worked for {now - since:.0f} s"
                 )
-                self.check(HEALTHY_PATHS, names or service in self.truth.steered, problem)
+                self.check(HEALTHY_PATHS, workload.services or service in self.truth.steered, problem)
                 good |= names
         for workload, names, seconds in dead:
             problem = f"{client.name} still calls {workload.uid}, which has been dead for {seconds:.0f} s"

@@ -261,6 +261,7 @@ class GatewayReplica:
             with urllib.request.urlopen(f"http://{self.address}:15021/healthz/ready", timeout=2) as answer:
                 return int(answer.status)
         except urllib.error.HTTPError as error:
+            error.close()
             return error.code
         except OSError:
             return 0
