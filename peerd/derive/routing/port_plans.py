@@ -120,23 +120,22 @@ class PortPlans:
             engine.derive("names of such imports", imports, self._of_import, joined=(names.taken_over,)),
             engine.derive("names of our services with uneven Pods", names.scoped, self._of_service),
         )
-        self._uneven = engine.distinct("names with uneven Pods", with_uneven_pods, lambda keys: keys)
+        uneven = engine.distinct("names with uneven Pods", with_uneven_pods, lambda keys: keys)
         keys = engine.derive("keys of such names", differing, lambda _ctx, key, _name: key)
-        wanted = engine.union("names that need a port plan", self._uneven, keys)
+        wanted = engine.union("names that need a port plan", uneven, keys)
         self.table = engine.derive("port plans", wanted, self._plan, joined=(names.names, steering))
 
     def services(self, engine: Engine, usual: Collection[str, Service]) -> Collection[str, Service]:
-        """Return the Services that make ztunnel choose by port, in place of the *usual* ones."""
+        """Return the Services that make ztunnel choose by port, in place of the *usual* ones.
 
-        def by_port(ctx: Context, _key: str, plan: PortPlan) -> Service | None:
-            service, is_uneven = ctx.same(usual), ctx.same(self._uneven)
-            if service is None or not (plan.needed or is_uneven):
-                return None
-            return replace(service, ports=shared_ports(service.ports, frozenset()))
+        Each name with a plan gets one, so that a peer's health changes no Service.
+        """
 
-        return engine.derive(
-            "services that choose by port", self.table, by_port, joined=(usual, self._uneven)
-        )
+        def by_port(ctx: Context, _key: str, _plan: PortPlan) -> Service | None:
+            service = ctx.same(usual)
+            return service and replace(service, ports=shared_ports(service.ports, frozenset()))
+
+        return engine.derive("services that choose by port", self.table, by_port, joined=(usual,))
 
     def _of_import(self, ctx: Context, _key: tuple[str, str], imported: Import) -> tuple[str, ...]:
         ordinary = ctx.same(self._names.taken_over)

@@ -3,7 +3,7 @@ start:
     services:
       shop/reviews.shop.mesh.internal:
         addresses: 240.109.30.172, fdf0:6d65:7368:0:314d:d20f:b050:4db6
-        ports: 80 to 8080, 90 to each its own
+        ports: 80 to each its own, 90 to each its own
         prefers: failover network
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
@@ -56,7 +56,7 @@ start:
     services:
       shop/reviews.shop.mesh.internal:
         addresses: 240.109.30.172, fdf0:6d65:7368:0:314d:d20f:b050:4db6
-        ports: 80 to 8080, 90 to each its own
+        ports: 80 to each its own, 90 to each its own
         prefers: failover network
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
