@@ -1,5 +1,7 @@
 """The health of one IP address of a gateway, from its checks, their speed and its loss."""
 
+from math import inf
+
 from peerd.model.routing import Health
 from peerd.probes.checks import FORGIVEN_SECONDS, NO_ANSWER, STALLED, Checks
 from peerd.probes.loss import Loss
@@ -12,13 +14,14 @@ _SLOW_IN_A_ROW = 2  # a single slow check has probably lost a packet
 class GatewayChecks(Checks):
     """Times are monotonic."""
 
-    __slots__ = ("_slow_checks", "follows_until", "loss")
+    __slots__ = ("_slow_checks", "follows_until", "loss", "slow_at")
 
     def __init__(self) -> None:
         super().__init__()
         self.loss = Loss()
         self.follows_until: float | None = None  # set while it may fail or return together with another peer
         self._slow_checks = 0
+        self.slow_at = -inf  # the end of the last slow check
 
     @property
     def is_open(self) -> bool:
@@ -46,6 +49,8 @@ class GatewayChecks(Checks):
     def note_check(self, failure: str, now: float) -> None:
         """Record a check. On a path that loses packets, neither a lucky nor an unlucky one moves calls."""
         loss, answered = self.loss, self.answers
+        if self._slow_checks:
+            self.slow_at = now
         if self.follows_until is not None and now >= self.follows_until:
             self.follows_until = None
         if not failure and self.failure == NO_ANSWER:

@@ -21,6 +21,7 @@ from peerd.probes.pace import Rate, check
 
 _PING_SECONDS = 2.0
 _SILENT_SECONDS = 4.0  # TCP repeats a ping four times meanwhile
+_LAG_SECONDS = 6.0  # after a slow check, one worker or replica may lag this long behind the others
 _PATIENT_SECONDS = 60.0  # a renewal waits this long for a lossy or slow path, where new connections fail too
 
 
@@ -89,7 +90,8 @@ class HeldConnections:
             now, rests_on_ping = self._clock.monotonic(), silence.look_at_ping()
             if silence.since is None or (rests_on_ping and answers < 2):
                 return
-            must_wait = checks.loss.is_losing or (rests_on_ping and checks.is_slow(now))
+            may_lag = checks.slow_at > silence.since - _SILENT_SECONDS and now < silence.since + _LAG_SECONDS
+            must_wait = checks.loss.is_losing or (rests_on_ping and (may_lag or checks.is_slow(now)))
             if not must_wait or now >= silence.since + _PATIENT_SECONDS:
                 found(silence.since)
                 silence.forget()
