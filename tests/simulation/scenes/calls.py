@@ -1,5 +1,6 @@
 """Scenarios about calls: clusters die, ports are blocked, and links flap or lose packets."""
 
+from peerd.derive.workloads.endpoints import ports_in
 from peerd.model.address import Workload
 from tests.simulation.call_checks import BACK_WITHIN, LEFT_WITHIN, PODS_LEFT_WITHIN
 from tests.simulation.guarantees import DEAD_PATHS, HEALTHY_PATHS, LAST_PATH, SHARES
@@ -13,11 +14,11 @@ BOTH = {"west", "north"}
 
 
 def called(world):
-    """Return the clusters to which east's ztunnel sends calls for the name."""
+    """Return the clusters to which east's ztunnel sends calls for the port that all of them have."""
     return {
         each.cluster_id
         for each in ztunnel(world, "zt-east").addresses.values()
-        if isinstance(each, Workload) and any(entry.service == NAME for entry in each.services)
+        if isinstance(each, Workload) and 80 in ports_in(each, NAME)
     }
 
 
