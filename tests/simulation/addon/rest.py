@@ -24,6 +24,7 @@ class Bound(NamedTuple):
     writes: int  # to each Service, and to each object of a global name
     seconds: float = 45.0  # the fault ends after this time at the latest
     stable_after: int = 60  # seconds from the return of calls until the status is as before
+    peers: int = 1  # that the fault hits
 
 
 _NOTHING, _THERE_AND_BACK = Bound(0, 0), Bound(2, 2)
@@ -36,7 +37,7 @@ BOUNDS = {
     "replica without probes": Bound(2, 4),  # the paths to two peers may fail and return one after the other
     "gateways with a limit": Bound(4, 8, 120.0),  # a peer may break once under the calls of the other
     **dict.fromkeys(("little loss", "forgetful firewall", "unready gateway replica"), _NOTHING),
-    "slow gateways": Bound(12, 12, 100.0),  # the only other path may flap too, and this mesh is small
+    "slow gateways": Bound(12, 12, 100.0, peers=2),  # the only other path may flap too; this mesh is small
     "packet loss": Bound(2, 2, 300.0, 120),
 }
 
@@ -70,7 +71,7 @@ async def check_rest(chaos, fault, begin):
     await _until(world, 120, lambda: all(judge.is_settled for judge in judges))
     await world.pass_time(5.0)
     renewals = max(count for judge in judges for count in (0, *judge.causes().values()))
-    _judge(world, marks, bound, OTHER_WRITES, fault, renewals=renewals)
+    _judge(world, marks, bound, OTHER_WRITES * bound.peers, fault, renewals=renewals)
     marks = _mark(world)
     await world.pass_time(_CALM)
     _judge(world, marks, _NOTHING, _LATE_WRITES, f"the calm after {fault}")
