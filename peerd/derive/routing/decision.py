@@ -211,6 +211,10 @@ class Routing:
         if by_ports := self._route_by_ports(plan, imported.origin.peer, reason, has_better=has_better):
             return by_ports
         share, scale = self._share_after_draining(ctx, imported, (key, rank), ranks)
+        if share < WHOLE and imported.is_direct and not self._is_addon:
+            # A drain leaves out some Pods on our network, and these may be the last ones with a port.
+            plan = ctx.get(self.ports.table, key)
+            share = WHOLE if plan and imported.origin.peer in plan.unreplaced else share
         route = Route(reason, share, scale, last=rank != BEST)
         return USUAL if route == USUAL else route
 

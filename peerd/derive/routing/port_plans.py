@@ -24,6 +24,7 @@ from peerd.derive.routing.ranks import BEST, BLOCKED
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Service
 from peerd.model.record import Record
+from peerd.model.routing import WHOLE
 
 _Ports = frozenset[int]
 
@@ -35,6 +36,7 @@ class Offer(NamedTuple):
     rank: int
     declared: _Ports  # the ports of its Service
     served: _Ports
+    is_reduced: bool = False  # by a drain
 
 
 class PortPlan(Record, frozen=True):
@@ -42,6 +44,7 @@ class PortPlan(Record, frozen=True):
 
     needed: dict[str, _Ports]  # the peers that get calls despite healthier clusters, and on which ports
     differs: bool = False  # whether the clusters serve different ports now
+    unreplaced: frozenset[str] = frozenset()  # partly drained peers with a port that no undrained one serves
     # Only in mode addon:
     lacking: dict[str, _Ports] = {}  # the ports that only other clusters serve
     replaced: frozenset[str] = frozenset()
@@ -56,7 +59,9 @@ def plan_by_port(offers: Sequence[Offer]) -> PortPlan:
     first = min(best.values(), default=BEST)
     kept = {to.link: frozenset(p for p in to.served if first < best[p] == to.rank) for to in offers}
     differs = any(len(to.served) < len(best) for to in offers)
-    return PortPlan({link: ports for link, ports in kept.items() if ports}, differs)
+    covered = {port for to in offers if not to.is_reduced for port in to.served if best[port] == to.rank}
+    unreplaced = frozenset(to.link for to in offers if differs and to.is_reduced and not to.served <= covered)
+    return PortPlan({link: ports for link, ports in kept.items() if ports}, differs, unreplaced)
 
 
 def _replaces(other: Offer, offer: Offer, *, is_steered: bool) -> bool:
@@ -156,7 +161,13 @@ class PortPlans:
         )
         ports = self._ports(ctx, name, ordinary or (local if self._is_addon else None))
         offers = [
-            Offer(to.origin.peer, rank, ports & to.service.declared_ports, ports & to.usable_ports)
+            Offer(
+                to.origin.peer,
+                rank,
+                ports & to.service.declared_ports,
+                ports & to.usable_ports,
+                to.origin.share < WHOLE,
+            )
             for to in self._names.imports_of(ctx, key)
             if (rank := self._rank(ctx, to, key)) is not None
         ]
