@@ -80,7 +80,7 @@ async def chosen(log, clusters, service, port):
 
 
 def is_likely(count, percent):
-    share = percent / 100
+    share = min(1, percent / 100)  # a sum of floats may exceed it
     return abs(count - CALLS * share) <= 5 * (CALLS * share * (1 - share)) ** 0.5 + bool(0 < share < 0.9999)
 
 
