@@ -24,7 +24,7 @@ def parse_address(text: str) -> bytes | None:
             a, b, c, d = parts
             return bytes((_OCTETS[a], _OCTETS[b], _OCTETS[c], _OCTETS[d]))
         except KeyError:
-            return None
+            return parse_ip(text) if ":" in text else None  # as in ::ffff:10.0.0.1
     return parse_ip(text)
 
 
