@@ -93,7 +93,8 @@ def plan_of(seed):
         return standalone_plan(seed)
     if seed % _ROLLOUTS == 0:
         return rollout_plan(seed)
-    lone_fault = list(rest.BOUNDS)[seed // _ADDON % len(rest.BOUNDS)]
+    turn = seed // _ADDON - seed // _ROLLOUTS  # among the seeds that get here, so that no fault is skipped
+    lone_fault = list(rest.BOUNDS)[turn % len(rest.BOUNDS)]
     plan = replace(
         addon_plan(seed), lone_fault=lone_fault, global_names="asked" if seed % _ASKED == 1 else "on"
     )
