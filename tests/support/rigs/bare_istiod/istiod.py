@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
+from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import grpc
@@ -171,6 +172,9 @@ class Istiod:
         assert self.process.poll() is None, self._last_words()
         try:
             urlopen(f"http://127.0.0.1:{self.http}/ready", timeout=PATIENCE).close()
+        except HTTPError as refusal:
+            refusal.close()
+            return False
         except OSError:
             return False
         return True
