@@ -238,6 +238,10 @@ class GlobalServices:
             own = msgspec.structs.replace(own, key=info.key, host=info.service.hostname)
         return {} if own is None else {("", key): own}
 
+    def all_keys(self, ctx: Context, imported: Import, ordinary: Definition | None) -> tuple[str, ...]:
+        """Return the keys of an import's global names, and of the *ordinary* name if it serves that too."""
+        return *self.global_keys(ctx, imported), *(() if ordinary is None else (ordinary.key,))
+
     def global_keys(self, ctx: Context, imported: Import) -> tuple[str, ...]:
         """Return the resource names of an import's global name and its aliases in this cluster."""
         if not self._named.has(ctx, imported):

@@ -143,8 +143,7 @@ class PortPlans:
         return engine.derive("services that choose by port", self.table, by_port, joined=(usual,))
 
     def _of_import(self, ctx: Context, _key: tuple[str, str], imported: Import) -> tuple[str, ...]:
-        ordinary = ctx.same(self._names.taken_over)
-        return *self._names.global_keys(ctx, imported), *([ordinary.key] if ordinary else [])
+        return self._names.all_keys(ctx, imported, ctx.same(self._names.taken_over))
 
     def _of_service(self, ctx: Context, _key: str, scoped: ScopedService) -> tuple[str, ...] | None:
         if not self._exports.has_uneven_pods(ctx, scoped.info):

@@ -41,7 +41,7 @@ def routes_of_imports(
         find = routing.route if ctx.same(routing.steered) else routing.unsteered_route
         return {
             (key, origin.peer): ClusterRoute(origin.cluster, origin.peer, route)
-            for key in (*names.global_keys(ctx, imported), *(() if local is None else (local.key,)))
+            for key in names.all_keys(ctx, imported, local)
             if (route := find(ctx, imported, key)) != USUAL
         }
 

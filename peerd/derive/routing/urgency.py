@@ -64,8 +64,7 @@ class Urgencies:
         imported, names = self._names.imports.values.get(key), self._names
         if imported is None or imported.service.protection.routed_hosts:
             return Urgency.FAILING_CALLS
-        ordinary = names.taken_over.values.get(key)
-        hosts = *names.global_keys(self._ctx, imported), *([ordinary.key] if ordinary else [])
+        hosts = names.all_keys(self._ctx, imported, names.taken_over.values.get(key))
         return max((self._of_name(key[1], host) for host in hosts), default=Urgency.NO_MOVE)
 
     def _of_name(self, service: str, key: str) -> Urgency:
