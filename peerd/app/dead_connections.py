@@ -31,7 +31,7 @@ log = structlog.get_logger("peerd.probe")
 _INTERVAL = 0.25  # seconds
 _REMOVED_SECONDS = 5.0  # istiod may never tell Envoys of a shorter removal, so their connections would stay
 _REPLICAS_APART = 8.0  # seconds between the verdicts of two replicas that a path is lossy
-_BUSY_SECONDS = 60.0
+_BUSY_SECONDS = 60.0  # a replica may fail its readiness probe this long before it counts as gone
 _LIMIT_SECONDS = 600.0  # the period of CONNECTION_RENEWALS
 _SAME_SILENCE = 3.0  # seconds; the addresses of one gateway report one silence up to this much apart
 
@@ -45,10 +45,10 @@ class Exports(Protocol):
         """Make their Envoys renew all connections after *delay* seconds. Return the number of services."""
 
     def renewed_exports(self) -> list[str]:
-        """As `RenewalCounts.to_store`."""
+        """Return the services whose renewal must be stored for the other replicas."""
 
     def follow_renewed_exports(self, names: Collection[str]) -> None:
-        """As `RenewalCounts.follow_store`."""
+        """Receive the stored *names* of the renewed services."""
 
 
 @dataclass(slots=True)

@@ -8,7 +8,7 @@ _ASK_SECONDS = 0.25
 
 
 class PacedHealth:
-    """Times are monotonic."""
+    """Releases waiting services when the budget has room for them. Times are monotonic."""
 
     def __init__(self, waiting: WaitingHealth, budget: WorkBudget) -> None:
         self._waiting, self._budget = waiting, budget

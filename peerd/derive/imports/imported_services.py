@@ -517,7 +517,7 @@ def _as_healthy_as(model: Origin, origin: Origin) -> Origin:
 
 
 def _as_fresh_as(model: Origin, origin: Origin) -> Origin:
-    """Also copy `stale`, because a link breaks and returns with its peer, and must not hurry its calls."""
+    """Copy the health and `stale`. Both change when a peer returns, so both may wait for their turn."""
     return msgspec.structs.replace(_as_healthy_as(model, origin), stale=model.stale)
 
 

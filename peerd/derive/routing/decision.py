@@ -214,7 +214,7 @@ class Routing:
         if share < WHOLE and imported.is_direct and not self._is_addon:
             # A drain leaves out some Pods on our network, and these may be the last ones with a port.
             plan = ctx.get(self.ports.table, key)
-            share = WHOLE if plan and imported.origin.peer in plan.unreplaced else share
+            share = WHOLE if plan and imported.origin.peer in plan.last_with_port else share
         route = Route(reason, share, scale, last=rank != BEST)
         return USUAL if route == USUAL else route
 

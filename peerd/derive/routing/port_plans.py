@@ -44,7 +44,8 @@ class PortPlan(Record, frozen=True):
 
     needed: dict[str, _Ports]  # the peers that get calls despite healthier clusters, and on which ports
     differs: bool = False  # whether the clusters serve different ports now
-    unreplaced: frozenset[str] = frozenset()  # partly drained peers with a port that no undrained one serves
+    # The partly drained peers that serve a port which no undrained cluster serves.
+    last_with_port: frozenset[str] = frozenset()
     # Only in mode addon:
     lacking: dict[str, _Ports] = {}  # the ports that only other clusters serve
     replaced: frozenset[str] = frozenset()
@@ -60,8 +61,10 @@ def plan_by_port(offers: Sequence[Offer]) -> PortPlan:
     kept = {to.link: frozenset(p for p in to.served if first < best[p] == to.rank) for to in offers}
     differs = any(len(to.served) < len(best) for to in offers)
     covered = {port for to in offers if not to.is_reduced for port in to.served if best[port] == to.rank}
-    unreplaced = frozenset(to.link for to in offers if differs and to.is_reduced and not to.served <= covered)
-    return PortPlan({link: ports for link, ports in kept.items() if ports}, differs, unreplaced)
+    last_with_port = frozenset(
+        to.link for to in offers if differs and to.is_reduced and not to.served <= covered
+    )
+    return PortPlan({link: ports for link, ports in kept.items() if ports}, differs, last_with_port)
 
 
 def _replaces(other: Offer, offer: Offer, *, is_steered: bool) -> bool:

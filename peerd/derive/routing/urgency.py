@@ -42,7 +42,7 @@ class _Peer(NamedTuple):
 
     @property
     def is_reliable(self) -> bool:
-        """Whether it is worth a hurry. A peer that flaps, or is about to fail too, would send calls back."""
+        """Whether calls may move to it at once. They would soon leave a peer that flaps or will fail."""
         return self.after < FAILING and self.after != FLAPPING and not self.may_follow
 
 
