@@ -5,7 +5,7 @@ import shutil
 import ssl
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
@@ -23,14 +23,14 @@ _CREATED = "2026-01-10T06:00:00Z"
 
 
 @contextmanager
-def api_server(copy_of: ApiServer | None = None) -> Iterator[ApiServer]:
+def api_server(copy_of: ApiServer | None = None, flags: Sequence[str] = ()) -> Iterator[ApiServer]:
     """Run an API server in a temporary folder. If its binaries are missing, exit with a message.
 
     It begins with the objects of the stopped server *copy_of*, which is faster than creating them.
     """
     binaries = need_api_server()
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
-        server = ApiServer(Path(folder), binaries)
+        server = ApiServer(Path(folder), binaries, flags=flags)
         if copy_of:
             shutil.copytree(copy_of.root / "etcd", server.root / "etcd")
         try:

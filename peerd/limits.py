@@ -132,7 +132,7 @@ DOCUMENT_DEPTH = Limit("document_depth", 100, "levels",
     "Counts maps and lists inside each other, in YAML and JSON. Kubernetes objects have about 15.")
 LIST_PAGE_OBJECTS = Limit("list_page_objects", 500, "objects",
     "The list continues with another page.",
-    "One page is held in memory: 500 Pods are about 3 MB. kubectl uses the same size.")
+    "Two pages are held in memory: 500 Pods are about 2 MB. kubectl uses the same size.")
 API_LINE_BYTES = Limit("api_line_bytes", 16 * _MIB, "bytes",
     "The watch ends and starts again.",
     "Applies to one event of a watch. etcd stores objects up to 1.5 MiB, and JSON is at most a few times"

@@ -48,8 +48,9 @@ class ApiTransport(Protocol):
         body: bytes = b"",
         content_type: str = "application/json",
         timeout: float = 30.0,  # noqa: ASYNC109 (part of the request, as in every HTTP client)
+        protobuf: bool = False,
     ) -> Response:
-        """Send one request; raises ApiUnreachableError."""
+        """Send one request; raises ApiUnreachableError. With *protobuf*, a success may come as that."""
 
     def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
         """GET *path* and yield the response as batches of lines. Raises ApiError and ApiUnreachableError."""

@@ -19,7 +19,7 @@ from peerd.kube.access import Access, from_kubeconfig, from_service_account
 from peerd.kube.base import FORBIDDEN, UNAUTHORIZED, ApiError, ApiUnreachableError, Response
 from peerd.kube.kubeconfig import CredentialsError, choose_proxy, impersonation, read_kubeconfig
 from peerd.kube.login import log_in
-from peerd.kube.pod_events import PROTOBUF, read_status
+from peerd.kube.pod_events import ALL_PODS, PROTOBUF, read_status
 from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 from peerd.model.json_depth import shallow
 from peerd.transport.https import https_context
@@ -32,13 +32,13 @@ _TCP_OPTIONS = {"TCP_KEEPIDLE": 8, "TCP_KEEPINTVL": 3, "TCP_KEEPCNT": 4, "TCP_US
 # gone by then, or the next request would hang too.
 _UNUSED_SECONDS = 4.0
 _PIECE_BYTES = 64 << 10  # reading a stream in larger pieces doubles the page faults of a start
-_PODS = "/api/v1/pods"
 _HEADERS = {
     "Accept": "application/json",
     # Compression costs the API server CPU time. Inside a cluster, that matters more than bandwidth.
     "Accept-Encoding": "identity",
     "User-Agent": f"peerd/{__version__}",
 }
+_HEADERS_FOR_PROTOBUF = {**_HEADERS, "Accept": f"{PROTOBUF},application/json"}
 _LARGE_BODY = 1 << 20  # bytes
 
 
@@ -228,8 +228,11 @@ class HttpTransport:
         body: bytes = b"",
         content_type: str = "application/json",
         timeout: float = 30.0,  # noqa: ASYNC109 (as in ApiTransport)
+        protobuf: bool = False,
     ) -> Response:
-        headers = {**_HEADERS, "Content-Type": content_type} if body else _HEADERS
+        headers = _HEADERS_FOR_PROTOBUF if protobuf else _HEADERS
+        if body:
+            headers = {**headers, "Content-Type": content_type}
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=_CONNECT_SECONDS)
         async with self._open(method, path, query, headers, limits=limits, body=body) as response:
             pieces, size = [], 0
@@ -242,11 +245,13 @@ class HttpTransport:
             answer = b"".join(pieces)
             if response.content_type == "application/json":
                 answer = shallow(answer)
+            elif response.content_type == PROTOBUF and response.status != 200:
+                answer = read_status(answer)
             return Response(response.status, answer, _retry_after(response))
 
     async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
         limits = aiohttp.ClientTimeout(total=None, sock_connect=_CONNECT_SECONDS)
-        headers = {**_HEADERS, "Accept": f"{PROTOBUF},application/json"} if path == _PODS else _HEADERS
+        headers = _HEADERS_FOR_PROTOBUF if path == ALL_PODS else _HEADERS
         async with self._open("GET", path, query, headers, limits=limits) as response:
             split = _frames if response.content_type == PROTOBUF else _lines
             if response.status != 200:

@@ -1,9 +1,10 @@
-"""Decode the Pod watch events that an API server sends as protobuf.
+"""Decode the lists and watch events of Pods that an API server sends as protobuf.
 
 peerd asks for Pods as protobuf because they are the most common objects. Protobuf costs less to process than
 JSON, both for peerd and for the API server.
 """
 
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from functools import lru_cache
 
@@ -17,6 +18,7 @@ from peerd.model.kube import core
 from peerd.model.kube.meta import ObjectKey, ObjectMeta, OwnerReference
 from peerd.model.record import shared
 
+ALL_PODS = "/api/v1/pods"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 _MAGIC = b"k8s\x00"
 _ADDED = b"\n\x05ADDED\x12"  # how the event of a new Pod begins: its type, then the tag of `object`
@@ -27,6 +29,7 @@ _ENDS_LIST = "k8s.io/initial-events-end"
 # once. A list is sorted by name, so these Pods follow each other, and a small cache is enough.
 _recent = lru_cache(maxsize=256)
 
+_UNREADABLE = (DecodeError, ValueError, LookupError, ArithmeticError, OSError)  # OSError: a bad time
 _Containers = tuple[core.Container, ...]
 
 
@@ -48,8 +51,33 @@ def read_pod_event(message: bytes) -> Event:
             ends_list = dict(map(_pair, pod.metadata.annotations)).get(_ENDS_LIST) == "true"
             return Event(event.type, ObjectVersion(ObjectKey("", ""), "", version), ends_list)
         return _event(event.type, pod)
-    except (DecodeError, ValueError, LookupError, ArithmeticError, OSError) as error:  # OSError: a bad time
+    except _UNREADABLE as error:
         raise MalformedResponseError(f"a Pod event that cannot be read ({error})") from error
+
+
+def is_protobuf(body: bytes) -> bool:
+    return body.startswith(_MAGIC)
+
+
+def read_pod_page(body: bytes) -> tuple[str, str, Iterator[Event]]:
+    """Return a page's version, the token of the next page, and its Pods; raises MalformedResponseError.
+
+    Each Pod is decoded only when it is needed, so that the caller can ask for the next page first.
+    """
+    try:
+        page = pb.PodListEnvelope.FromString(body[len(_MAGIC) :]).raw
+    except DecodeError as error:
+        raise MalformedResponseError(f"a response that is not a list of Pods ({error})") from error
+    if not page.metadata.resourceVersion:
+        raise MalformedResponseError("a list without resourceVersion")
+    return _text(page.metadata.resourceVersion), _text(page.metadata.next), map(_listed, page.items)
+
+
+def _listed(pod: bytes) -> Event:
+    try:
+        return _event("ADDED", pb.Pod.FromString(pod))
+    except _UNREADABLE as error:
+        raise MalformedResponseError(f"a listed Pod that cannot be read ({error})") from error
 
 
 def _event(type_: str, pod: pb.Pod) -> Event:

@@ -15,8 +15,9 @@ The handler receives every change once. Rules:
 
 import asyncio
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import aclosing
+from itertools import starmap
 
 import msgspec
 
@@ -39,14 +40,14 @@ from peerd.kube.messages import (
     read_page,
     version_number,
 )
-from peerd.kube.pod_events import read_pod_event
+from peerd.kube.pod_events import ALL_PODS, is_protobuf, read_pod_event, read_pod_page
 from peerd.kube.resources import CRD, Resource
 from peerd.kube.watched_server import WatchedServer
 from peerd.limits import LIST_PAGE_OBJECTS
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.record import Record
 from peerd.model.retry import Backoff
-from peerd.transport.tasks import Slice
+from peerd.transport.tasks import Slice, cancel_all
 
 RETRY_FIRST, RETRY_LONGEST = 0.25, 30.0
 """Seconds between two attempts to read from an API server: the first wait, and the longest."""
@@ -215,32 +216,53 @@ class Reflector:
         await self._wait_for_kind(uid)
 
     async def _list_pages(self, uid: str) -> None:
+        """Read a list in pages. The server makes the next page while peerd decodes the present one."""
         self._known.begin_list()
-        next_page = ""
-        while True:
-            query = dict(self._query())
-            if self._in_pages:
-                query["limit"] = str(LIST_PAGE_OBJECTS.value)
-            if next_page:
-                query["continue"] = next_page
-            path = self._resource.path(self._target.namespace)
-            response = await self._transport.request("GET", path, query=query, timeout=PAGE_SECONDS)
-            if response.status == EXPIRED and next_page:
-                # The server remembers a list only for some minutes: next time read it in one piece.
-                self._in_pages = False
-                raise ListAgainError("the list expired between two pages")
-            if response.status != 200:
-                raise ApiError(f"list {self._target.name}", response)
-            page = read_page(response.body)
-            work = Slice()
-            for head, raw in page.items:
-                if self._known.add_listed(head) is News.CHANGED:
-                    self._handler.put(head, raw, event=False)
-                await work.pause()
-            next_page = page.next
-            if not next_page:
-                await self._end_list(page.version, uid)
-                return
+        asked = asyncio.ensure_future(self._get_page(""))
+        try:
+            while True:
+                version, next_page, steps = self._read_page(await asked)
+                if next_page:
+                    asked = asyncio.ensure_future(self._get_page(next_page))
+                work = Slice()
+                for _ in steps:
+                    await work.pause()
+                if not next_page:
+                    break
+        finally:
+            await cancel_all(asked)
+            del asked  # it may hold the error: avoid a reference cycle with this frame (D61)
+        await self._end_list(version, uid)
+
+    async def _get_page(self, token: str) -> bytes:
+        query = dict(self._query())
+        if self._in_pages:
+            query["limit"] = str(LIST_PAGE_OBJECTS.value)
+        if token:
+            query["continue"] = token
+        path = self._resource.path(self._target.namespace)
+        response = await self._transport.request(
+            "GET", path, query=query, timeout=PAGE_SECONDS, protobuf=path == ALL_PODS
+        )
+        if response.status == EXPIRED and token:
+            # The server remembers a list only for some minutes: next time read it in one piece.
+            self._in_pages = False
+            raise ListAgainError("the list expired between two pages")
+        if response.status != 200:
+            raise ApiError(f"list {self._target.name}", response)
+        return response.body
+
+    def _read_page(self, body: bytes) -> tuple[str, str, Iterator[object]]:
+        """Return a page's version, the token of the next page, and steps that each apply one object."""
+        if is_protobuf(body):
+            version, next_page, pods = read_pod_page(body)
+            return version, next_page, (self._apply_listed(pod, b"") for pod in pods)
+        page = read_page(body)
+        return page.version, page.next, starmap(self._put_listed, page.items)
+
+    def _put_listed(self, head: ObjectVersion, raw: msgspec.Raw) -> None:
+        if self._known.add_listed(head) is News.CHANGED:
+            self._handler.put(head, raw, event=False)
 
     async def _end_list(self, version: str, uid: str) -> None:
         """Delete the objects missing from a complete list, if the cluster is still the same one."""
@@ -410,7 +432,7 @@ class Reflector:
                 raise ListAgainError(f"an event about {head.key} came out of order")
 
     def _apply_listed(self, event: Event, line: bytes) -> bool:
-        """Apply an event of a streamed list; return whether it ends the list."""
+        """Apply an event of a list; return whether it ends the list."""
         if event.type == "BOOKMARK":
             if not event.ends_list:
                 self._can_stream = False

@@ -15,7 +15,7 @@ from peerd.api.kubernetes import pods_pb2
 from peerd.api.peering.v1 import peering_pb2 as peering
 from peerd.identity.certificate_messages import decode_certificate_request
 from peerd.kube.messages import MalformedResponseError
-from peerd.kube.pod_events import read_pod_event
+from peerd.kube.pod_events import read_pod_event, read_pod_page
 from peerd.model import resource
 from peerd.model.federation import PeerInfo
 from peerd.model.resource import DecodeError
@@ -102,6 +102,11 @@ def imports_view(message):
         raise AssertionError("a view was accepted that cannot be shown") from error
 
 
+def reads_pod_page(message):
+    _version, _next, pods = read_pod_page(b"k8s\0" + message)
+    list(pods)
+
+
 def reads_pod(message):
     read_pod_event(b"\n\x05ADDED" + numbered_field(2, numbered_field(1, b"k8s\0" + message)))
 
@@ -123,6 +128,7 @@ READERS = (
     (security_pb2.Authorization, decode_policy, DecodeError, b""),
     (pods_pb2.PodEnvelope, reads_pod, MalformedResponseError, b""),
     (pods_pb2.WatchEvent, read_pod_event, MalformedResponseError, b""),
+    (pods_pb2.PodListEnvelope, reads_pod_page, MalformedResponseError, b""),
 )  # fmt: skip
 
 

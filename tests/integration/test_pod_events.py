@@ -7,7 +7,7 @@ import pytest
 
 from peerd.kube.base import ApiError
 from peerd.kube.messages import Event, MalformedResponseError
-from peerd.kube.pod_events import read_pod_event
+from peerd.kube.pod_events import read_pod_event, read_pod_page
 from peerd.model.kube.kinds import POD
 from peerd.sources.decode import decode_json
 from tests.support.apiserver import ApiServer
@@ -89,6 +89,32 @@ async def test_a_pod_as_protobuf_is_the_pod_as_json(api_server: ApiServer) -> No
         assert event.object == decode_json(POD, json.dumps(tree).encode())
         assert event.head.version == tree["metadata"]["resourceVersion"]
         assert event.head.uid == tree["metadata"]["uid"]
+
+
+async def _list(server, **query):
+    transport = await connect(server.kubeconfig())
+    try:
+        return await transport.request("GET", "/api/v1/pods", query=query, protobuf=True)
+    finally:
+        await transport.close()
+
+
+async def test_pages_as_protobuf_have_the_pods_of_the_list_as_json(api_server):
+    for pod in (PLAIN, RICH):
+        api_server.admin.create(pod)
+    listed = api_server.admin.request("GET", "/api/v1/pods")["items"]
+    version, token, first = read_pod_page((await _list(api_server, limit="1")).body)
+    same, no_token, rest = read_pod_page((await _list(api_server, **{"continue": token})).body)
+    assert (same, no_token) == (version, "")
+    assert [(each.head.version, each.object) for each in (*first, *rest)] == [
+        (tree["metadata"]["resourceVersion"], decode_json(POD, json.dumps(tree).encode())) for tree in listed
+    ]
+
+
+async def test_the_refusal_of_a_page_is_readable(api_server):
+    refusal = ApiError("list", await _list(api_server, **{"continue": "nonsense"}))
+    assert refusal.reason == "BadRequest"
+    assert "continue" in str(refusal)
 
 
 async def test_a_refusal_is_readable(api_server: ApiServer) -> None:

@@ -25,6 +25,27 @@ class PodEnvelope(_message.Message):
     raw: Pod
     def __init__(self, raw: _Optional[_Union[Pod, _Mapping]] = ...) -> None: ...
 
+class PodListEnvelope(_message.Message):
+    __slots__ = ("raw",)
+    RAW_FIELD_NUMBER: _ClassVar[int]
+    raw: PodList
+    def __init__(self, raw: _Optional[_Union[PodList, _Mapping]] = ...) -> None: ...
+
+class PodList(_message.Message):
+    __slots__ = ("metadata", "items")
+    class ListMeta(_message.Message):
+        __slots__ = ("resourceVersion", "next")
+        RESOURCEVERSION_FIELD_NUMBER: _ClassVar[int]
+        NEXT_FIELD_NUMBER: _ClassVar[int]
+        resourceVersion: str
+        next: str
+        def __init__(self, resourceVersion: _Optional[str] = ..., next: _Optional[str] = ...) -> None: ...
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    ITEMS_FIELD_NUMBER: _ClassVar[int]
+    metadata: PodList.ListMeta
+    items: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, metadata: _Optional[_Union[PodList.ListMeta, _Mapping]] = ..., items: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
 class StatusEnvelope(_message.Message):
     __slots__ = ("raw",)
     RAW_FIELD_NUMBER: _ClassVar[int]

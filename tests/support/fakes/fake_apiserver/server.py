@@ -431,6 +431,7 @@ class FakeTransport:
         body=b"",
         content_type="application/json",
         timeout=30.0,  # noqa: ASYNC109 (required by the interface)
+        protobuf=False,
     ):
         await asyncio.sleep(0)
         try:
