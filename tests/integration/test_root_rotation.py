@@ -17,6 +17,7 @@ from peerd.identity.ca_bundle import CACERTS
 from peerd.identity.holders import Holders
 from peerd.observe.mesh import mesh
 from peerd.peering.core.session import PeerState
+from peerd.transport.tls import public_key_sha256
 from tests.support.apiserver import kubeconfig
 from tests.support.fakes.http_server import serving
 from tests.support.fakes.kubelet import Kubelet, peerd_pod
@@ -71,6 +72,17 @@ class Mesh:
         for name, cluster in self.clusters.items():
             for other in self.clusters.keys() - {name}:
                 await cluster.until_peer(other, lambda row: row.status.state is PeerState.LIVE)
+
+    async def connected_under_new_cas(self):
+        """Wait until east and west have replaced the links that ended with the old root."""
+        for other in self.clusters:
+            (ca,) = pem.read_certificates((self.directory / "certs" / other / "ca-cert.pem").read_bytes())
+
+            def is_new(row, key=public_key_sha256(ca)):  # noqa: B008
+                return row.status.state is PeerState.LIVE and row.traffic.issuer == key
+
+            for name in {"east", "west"} - {other}:
+                await self.clusters[name].until_peer(other, is_new)
 
     async def run(self, text, code=0):
         """Run the shell commands in *text*, and return their output."""
@@ -198,7 +210,9 @@ async def test_a_new_root_cuts_nobody_off(three):
         for name in workloads:
             assert f"{name}: its workloads may have certificates under the root" in output
         await three.a_day_passes()
-        await three.run(REMOVE + in_north(REMOVE))
+        await three.run(REMOVE)
+        await three.connected_under_new_cas()
+        await three.run(in_north(REMOVE))
         await three.a_day_passes()
         for workload in workloads.values():
             await workload.until_answered(4)
