@@ -30,7 +30,7 @@ from tests.support.oracles import rbac
 
 STARTS = 3
 LISTS = {"streamed": ("true", 0.45), "paged": ("false", 0.8)}
-"""For each way to read lists: the API server's feature gate WatchList, and the bar for the time of a start."""
+"""For each way to read lists: the API server's feature gate WatchList, and the bar for a start's time."""
 FEW, MANY = 20, 1_000  # ztunnels
 SLOW = 20  # how many Pods are changed at the slow rate of one per second
 RATES = {

@@ -33,7 +33,8 @@ def inputs_of(engine):
     for source in inputs:
         listeners = (getattr(each, "__self__", None) for each in source._listeners)
         own = [source.replaced] if isinstance(source, Gradual) else []
-        for reader in {*source._same_key, *source._edges, *listeners, *own} & inputs.keys():
+        joined = (each for each, _keys in source._joined)
+        for reader in {*source._same_key, *joined, *source._edges, *listeners, *own} & inputs.keys():
             inputs[reader].append(source)
     return inputs
 

@@ -92,7 +92,8 @@ class Takeovers:
 
     def to_record(self, engine: Engine, names: Collection[str, GlobalName]) -> Collection[str, Takeover]:
         """Return the takeovers to record. A taken-over name stays in *names* while a peer serves it."""
-        return engine.derive_many("takeovers to record", names, self._to_record)
+        possible = engine.filter("names that may be taken over", (names,), self._may_be_taken_over)
+        return engine.derive_many("takeovers to record", possible, self._to_record)
 
     def local_host(self, name: str, namespace: str) -> str:
         return hostname(name, namespace, self._settings.domain)
@@ -133,12 +134,13 @@ class Takeovers:
         policy = TakeoverPolicy(reach.takeover, peers_may_request=not reach.opted_out)
         return None if policy == _NO_TAKEOVER else shared(policy)
 
+    def _may_be_taken_over(self, name: GlobalName) -> bool:
+        # Beside istiod, a Service's name is taken over only when the Service is gone.
+        return name.peers and (self._beside_istiod or name.host == self.local_host(name.name, name.namespace))
+
     def _to_record(self, ctx: Context, _key: str, name: GlobalName) -> dict[str, Takeover]:
         """Record a Service's request for a takeover, and keep the record until no peer has the name."""
         local_host = self.local_host(name.name, name.namespace)
-        # Beside istiod, a Service's name is taken over only when the Service is gone.
-        if not name.peers or not (self._beside_istiod or name.host == local_host):
-            return {}
         service = shared(f"{name.namespace}/{name.name}")
         if ctx.get(self._hostnames.table, f"{name.namespace}/{local_host}") is not None:
             scoped = ctx.get(self._scoped, service)

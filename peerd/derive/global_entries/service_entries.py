@@ -138,8 +138,10 @@ class GlobalServiceEntries:
         self.targets: Collection[str, EntrySelector] = engine.derive_many(
             "generated targets", groups, lambda _ctx, _service, group: dict(group.targets)
         )
-        problems = engine.derive_many("generated diagnostics", groups, self._check_entries)
-        self.diagnostics = engine.union("problems of entries", problems, self._pod_selectors.diagnostics)
+        self.diagnostics: Collection[str, Diagnostic] = self._pod_selectors.diagnostics
+        if given.settings.mode.has_istiod:
+            problems = engine.derive_many("generated diagnostics", groups, self._check_entries)
+            self.diagnostics = engine.union("problems of entries", problems, self.diagnostics)
 
     def _entry_host(self, ctx: Context, _key: str, name: GlobalName) -> _EntryHost | None:
         """Classify a hostname as its service's main global name, its ordinary name or a further name.
@@ -365,8 +367,6 @@ class GlobalServiceEntries:
         Examples are endpoints that are left out, and a traffic distribution that istiod lacks. The warnings
         name the local Service, or else the ServiceEntry.
         """
-        if not self._settings.mode.has_istiod:
-            return {}
         entry = group.entries[0]
         where = (
             f"{group.source}/{service}" if group.source else f"ServiceEntry/{entry.namespace}/{entry.name}"

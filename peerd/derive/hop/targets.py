@@ -6,6 +6,7 @@ is left, or if they are machines in another network, which cannot reach local Po
 """
 
 from collections.abc import Sequence
+from operator import attrgetter
 
 import msgspec
 
@@ -17,7 +18,6 @@ from peerd.derive.imports.network_gateways import gateway_workload, remote_netwo
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SAME_ZONE
-from peerd.derive.names.global_names import GlobalName
 from peerd.model.address import NetworkMode, Port, Service, ServicePorts, Workload
 from peerd.model.federation import NetworkGateway
 from peerd.model.hop import HOP_PORT, OWN_CLUSTER, HopRelay, HopTarget, hop_host
@@ -63,15 +63,13 @@ class HopUpstreams:
         self.known = engine.derive(
             "which targets the hop has", self.table, lambda _ctx, _key, _upstream: True
         )
-        self.names = engine.derive("names of the hop", given.global_services.names, self._if_needs_route)
+        # The hop needs a route for each hostname that a peer serves.
+        names = engine.while_any(links.table, given.global_services.names)
+        self.names = engine.filter("names of the hop", (names,), attrgetter("peers"))
         self.service = replicas.service
         self.in_use = engine.derive(
             "the hop for istiod", remote, self._is_in_use, joined=(given.inputs.views,)
         )
-
-    def _if_needs_route(self, ctx: Context, _key: str, name: GlobalName) -> GlobalName | None:
-        """Return *name* if the hop needs a route for it: a hop exists, and a peer serves the hostname."""
-        return name if name.peers and ctx.get(self.links.table, ONLY) is not None else None
 
     def _is_in_use(self, ctx: Context, link: str, _gateways: object) -> bool | None:
         """Return True if *link* is set to use the hop and a replica can carry its calls now, or else None."""

@@ -6,7 +6,7 @@ and our segment.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 
 import msgspec
 
@@ -225,8 +225,11 @@ class Imports:
             unrefuted,
             lambda ctx, _key, _only: ctx.get(gateways.answering, ONLY) is None or None,
         )
+        paired: Collection[ImportKey, FederatedService] = self._received
+        if not given.settings.mode.has_istiod:  # then we have no routes that lead to a peer's service
+            paired = engine.filter("imports with a waypoint", (paired,), attrgetter("waypoint"))
         self._pairings = engine.derive(
-            "pairings of waypoints", self._received, lambda ctx, key, to: shared(pairing(ctx, key[0], to))
+            "pairings of waypoints", paired, lambda ctx, key, to: shared(pairing(ctx, key[0], to))
         )
         self.table = engine.derive("imports", self._received, self._import, joined=(self._pairings,))
         self.diagnostics = engine.union(

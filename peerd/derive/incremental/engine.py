@@ -40,6 +40,7 @@ from peerd.derive.incremental.graph import (
     Input,
     Memo,
     PartialIndex,
+    Switched,
     Total,
     Union,
     View,
@@ -114,8 +115,8 @@ class Engine:
         """Make a collection with at most one record for each source record: `function(context, key, record)`.
 
         *joined* are collections with the same keys. The function reads them with `context.same(table)`. When
-        a record changes in a joined collection, the function always runs again for that record's key. So the
-        engine does not need to store a dependency for each key.
+        a record changes in a joined collection, the function runs again if *source* has that key. So the
+        engine does not need to store a dependency for each key. Let the smallest table be the *source*.
         """
         return Derived(self, name, source, function, joined)
 
@@ -175,6 +176,10 @@ class Engine:
     ) -> Filter[K, V]:
         """Keep records for which the pure function *keeps* returns true. *sources* must not share keys."""
         return Filter(self, name, sources, keeps)
+
+    def while_any(self, switch: Collection[Any, Any], source: Collection[K, V]) -> Collection[K, V]:
+        """Keep the records of *source* only while *switch* has a record, such as a feature that is in use."""
+        return Switched(self, f"{source.name}, while there are {switch.name}", source, switch)
 
     def view(self, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]) -> View[K, V]:
         """Make a view of *source*. The view's readers run again only if *same_part*(old, new) is false."""

@@ -42,8 +42,9 @@ class Derived(Tracked[K, V2], Generic[K, V, V2]):
         super().__init__(engine, name)
         self._source = source
         self._function = function
-        for table in (source, *joined):
-            table.follow(self)
+        source.follow(self)
+        for table in joined:
+            table.follow(self, among=source)
 
     def redo(self) -> None:
         self.dirty.update(dict.fromkeys(self._source.values))
@@ -78,8 +79,10 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
         self._given: dict[K, K2 | list[K2]] = {}  # a single key is stored without a list, to save memory
         self._givers: dict[K2, Any] = {}  # for each derived key: the source key that wins
         self._rivals: dict[K2, dict[Any, V2]] = {}  # for keys with several sources: each source's record
-        for table in (source, *joined):
-            table.follow(cast("Collection[K, Any]", self))
+        dependent = cast("Collection[K, Any]", self)
+        source.follow(dependent)
+        for table in joined:
+            table.follow(dependent, among=source)
 
     def redo(self) -> None:
         self.dirty.update(dict.fromkeys(self._source.values))
@@ -414,6 +417,21 @@ class Filter(Collection[K, V]):
                 self.set(key, record)
                 return
         self.set(key, None)
+
+
+class Switched(Filter[K, V]):
+    """All records of *source* while *switch* has any record, and otherwise none."""
+
+    def __init__(
+        self, engine: Engine, name: str, source: Collection[K, V], switch: Collection[Any, Any]
+    ) -> None:
+        super().__init__(engine, name, (source,), lambda _record: bool(switch.values))
+        self._switch = switch
+        switch.listen(self._switched)
+
+    def _switched(self, _key: Any, old: Any, new: Any) -> None:
+        if not self._switch.values or (old is None and new is not None and len(self._switch.values) == 1):
+            self.dirty.update(dict.fromkeys(self._sources[0].values))
 
 
 class Memo(Tracked[K, V]):

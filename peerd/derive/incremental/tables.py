@@ -5,7 +5,7 @@ engine.py makes and runs the collections. graph.py defines each kind.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, ValuesView
+from collections.abc import Callable, Container, Hashable, Iterable, ValuesView
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
@@ -84,6 +84,7 @@ class Collection(Generic[K, V]):
         self.values: dict[K, V] = {}
         self._edges: dict[Collection[Any, Any], _Edge] = {}
         self._same_key: list[Collection[K, Any]] = []
+        self._joined: list[tuple[Collection[K, Any], Container[K]]] = []
         self._listeners: list[Callable[[K, V | None, V | None], None]] = []
 
     def edge(self, dependent: Collection[Any, Any]) -> _Edge:
@@ -108,11 +109,17 @@ class Collection(Generic[K, V]):
         edge = self.edge(dependent)
         edge.is_stored, edge.readers = False, readers
 
-    def follow(self, dependent: Collection[K, Any]) -> None:
-        """From now on, whenever a record changes here, mark its key dirty in *dependent*."""
+    def follow(self, dependent: Collection[K, Any], among: Collection[K, Any] | None = None) -> None:
+        """From now on, whenever a record changes here, mark its key dirty in *dependent*.
+
+        With *among*, only the keys of that collection count. So a rare feature costs other records no run.
+        """
         if self.rank >= dependent.rank:
             raise FlowError(f"{dependent.name} cannot follow {self.name}, which was made after it")
-        self._same_key.append(dependent)
+        if among is None:
+            self._same_key.append(dependent)
+        else:
+            self._joined.append((dependent, among.values))
 
     def listen(self, listener: Callable[[K, V | None, V | None], None]) -> None:
         """Call `listener(key, old, new)` at every change."""
@@ -133,6 +140,9 @@ class Collection(Generic[K, V]):
     def _announce(self, key: K, old: V | None, record: V | None) -> None:
         for dependent in self._same_key:
             dependent.dirty[key] = None
+        for dependent, keys in self._joined:
+            if key in keys:
+                dependent.dirty[key] = None
         for dependent, edge in self._edges.items():
             if not edge.is_stored:
                 if edge.readers is None:

@@ -21,13 +21,12 @@ class ServiceImports:
         self._namespaces = given.inputs.namespaces
         self._objects = given.inputs.services
         self._global_services = given.global_services
+        exported = engine.filter("names of ServiceExports", (given.global_services.names,), _is_exported)
         self.table: Collection[str, GeneratedServiceImport] = engine.derive_many(
-            "service imports", given.global_services.names, self._import, joined=(given.global_services.wire,)
+            "service imports", exported, self._import, joined=(given.global_services.wire,)
         )
 
     def _import(self, ctx: Context, key: str, name: GlobalName) -> dict[str, GeneratedServiceImport]:
-        if name.host != clusterset_host(name.name, name.namespace) or is_narrow(name.name):
-            return {}
         facts = ctx.get(self._namespaces, name.namespace)
         if facts is None or facts.terminating or not ctx.ask(self._mesh.discovered, name.namespace):
             return {}
@@ -62,3 +61,7 @@ class ServiceImports:
         size = 16 if is_ipv6 else 4
         addresses = () if service is None else service.addresses
         return tuple(ip_text(each.address) for each in addresses if len(each.address) == size)
+
+
+def _is_exported(name: GlobalName) -> bool:
+    return name.host == clusterset_host(name.name, name.namespace) and not is_narrow(name.name)

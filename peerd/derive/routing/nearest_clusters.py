@@ -9,6 +9,7 @@ A caller may run on any node. So a peer stands by only if no node would choose i
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -16,7 +17,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.names.global_names import Definition
+from peerd.derive.names.global_names import Definition, GlobalName
 from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.routing.tables import RoutingTables
@@ -72,17 +73,22 @@ class NearestClusters:
         self._remaining = engine.index(
             "endpoints of partly drained names", flat, _hostnames_if_ready, wanted=self._drained
         )
-        joined = routes, tables.routing.plans, names.local_wire, names.wire, self._drained, self._remaining
-        marked = engine.derive("routes with farther peers", names.definitions, self._routes, joined=joined)
+        plans, services = tables.routing.plans, (names.local_wire, names.wire)
+        ours = engine.filter("names that may have Pods here", (names.names,), self._may_have_pods_here)
+        chosen: tuple[Collection[str, Any], ...] = names.shared, ours, plans, self._drained
+        choices = engine.union("names with a choice of clusters", *chosen)
+        joined = names.definitions, routes, plans, *services, self._drained, self._remaining
+        marked = engine.derive("routes with farther peers", choices, self._routes, joined=joined)
         self.routes = engine.union("routes as ztunnels follow them", marked, routes)
 
-    def _routes(
-        self, ctx: Context, key: str, definitions: tuple[Definition, ...]
-    ) -> tuple[ClusterRoute, ...] | None:
+    def _may_have_pods_here(self, name: GlobalName) -> bool:
+        return name.own or name.host == self._names.local_host(name.name, name.namespace)
+
+    def _routes(self, ctx: Context, key: str, _chosen: object) -> tuple[ClusterRoute, ...] | None:
         """Return all unusual routes of a hostname if ztunnels do not follow them, and otherwise None."""
-        plan = ctx.same(self._tables.routing.plans)
+        plan, definitions = ctx.same(self._tables.routing.plans), ctx.same(self._names.definitions)
         service = ctx.same(self._names.local_wire) or ctx.same(self._names.wire)
-        if service is None or service.has_waypoint:
+        if definitions is None or service is None or service.has_waypoint:
             return None  # a waypoint chooses for itself
         routes = {to.peer: to for to in ctx.same(self._unusual) or ()}
         marked = {} if plan is None else _for_some_ports(plan)

@@ -85,7 +85,9 @@ class RemoteMachines:
                 subject_alt_names=tuple(sorted({*service.subject_alt_names, *identities})),
             )
 
-        return engine.derive("global services for machines", services, extend)
+        return engine.derive(
+            "global services for machines", engine.while_any(self._networks, services), extend
+        )
 
     def _network(self, ctx: Context, _key: str, entry: WorkloadEntry) -> str | None:
         """Return a machine's network, if it is not our network and the Namespace allows machines."""

@@ -398,3 +398,26 @@ def test_readers_that_can_be_computed_are_not_stored(engine):
     assert not ports.watched("a")
     run(engine, (ports, "a", None))
     assert served.values == {}
+
+
+def test_a_joined_collection_runs_no_key_that_the_source_lacks(engine):
+    plans, services = engine.input("plans"), engine.input("services")
+    weighted = engine.derive(
+        "weighted", plans, lambda ctx, _k, to: (to, ctx.same(services)), joined=(services,)
+    )
+    services.set("a", 1)
+    assert engine.idle
+    assert run(engine, (services, "a", 2), (plans, "a", "plan"), (services, "b", 2)) == 1
+    assert weighted.values == {"a": ("plan", 2)}
+    assert run(engine, (services, "a", 3), (plans, "a", None)) == 0
+    assert weighted.values == {}
+
+
+@given(st.lists(st.lists(st.tuples(st.booleans(), st.integers(0, 2), st.none() | st.integers(0, 2)))))
+def test_a_switched_collection_has_all_records_or_none(batches):
+    engine = Engine()
+    switch, names = engine.input("hops"), engine.input("names")
+    switched = engine.while_any(switch, names)
+    for batch in batches:
+        run(engine, *((switch if is_switch else names, key, value) for is_switch, key, value in batch))
+        assert switched.values == (names.values if switch.values else {})

@@ -431,7 +431,7 @@ class FakeTransport:
         body=b"",
         content_type="application/json",
         timeout=30.0,  # noqa: ASYNC109 (required by the interface)
-        protobuf=False,
+        protobuf=False,  # noqa: ARG002 (it always answers with JSON)
     ):
         await asyncio.sleep(0)
         try:

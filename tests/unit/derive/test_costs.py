@@ -1,0 +1,114 @@
+"""What one more Pod, Service or imported Service costs derivation, counted without a clock.
+
+A start and a first sync take as long as these counts say, times 50,000 Pods or 200,000 imports. If your
+change raises one, first try to spare the objects that do not use your feature: with `engine.filter`,
+`engine.while_any`, or a small table as the source and the large ones as `joined`. Or else edit the number.
+"""
+
+from collections import Counter
+
+import pytest
+
+from peerd.derive.incremental.graph import View
+from peerd.model.changes import ImportChange
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
+from tests.support.builders.kube_objects import GLOBAL
+from tests.support.rigs.addon import BY_RULE, IN_MESH, Addon
+from tests.support.rigs.clusters import namespace, node, pod, service
+from tests.support.rigs.routing import Mesh
+
+COSTS = {  # keys that the engine runs, and records that it stores
+    ("standalone", "Pod"): (0, 0),
+    ("standalone", "Pod of a shared Service"): (0, 0),
+    ("standalone", "Service"): (0, 0),
+    ("standalone", "shared Service"): (0, 0),
+    ("standalone", "import with a new name"): (0, 0),
+    ("standalone", "import of a known name"): (0, 0),
+    ("addon", "Pod"): (0, 0),
+    ("addon", "Pod of a shared Service"): (0, 0),
+    ("addon", "Service"): (0, 0),
+    ("addon", "shared Service"): (0, 0),
+    ("addon", "import with a new name"): (0, 0),
+    ("addon", "import of a known name"): (0, 0),
+}
+FEW = 5  # objects of each kind exist already, so that nothing is the first of its kind
+MORE = 20
+
+
+def _standalone(*own, objects):
+    return Mesh([namespace("shop", IN_MESH), *own], mode=RunMode.STANDALONE, objects=objects)
+
+
+class Growing:
+    """East has local Services and shared ones. West and north have more Services than they have sent."""
+
+    def __init__(self, mode):
+        self.labels = GLOBAL if mode == "standalone" else BY_RULE
+        own = [node("n", "east", "east-a"), service("local"), service("shared", self.labels)]
+        build = Addon if mode == "addon" else _standalone
+        self.mesh = build(*own, objects=self._of_peer)
+        self.east = self.mesh.east
+        self.east.apply(self.imports("north", range(FEW + MORE), gone=True))
+
+    def _of_peer(self, _cluster):
+        for number in range(FEW + MORE):
+            yield service(f"s{number}", self.labels, clusterIP=f"10.97.0.{number + 1}")
+            yield pod(f"s{number}", f"s{number}", f"10.2.0.{number + 1}")
+
+    def imports(self, peer, numbers, *, gone=False):
+        exports, key = self.mesh.peers[peer].exports, ObjectKey("istio-system", peer)
+        return [ImportChange(key, f"shop/s{n}", None if gone else exports[f"shop/s{n}"]) for n in numbers]
+
+    def prepare(self, what):
+        if what == "import with a new name":
+            self.east.apply(self.imports("west", range(FEW + MORE), gone=True))
+        if what.startswith("import") and self.labels is BY_RULE:  # without a Service, a name has no endpoints
+            ours = (service(f"s{n}", BY_RULE, clusterIP=f"10.97.0.{n + 1}") for n in range(FEW + MORE))
+            self.east.apply(ours)
+
+    def changes(self, what, numbers):
+        if what.startswith("import"):
+            return self.imports("north", numbers)
+        if what.startswith("Pod"):
+            app = "local" if what == "Pod" else "shared"
+            return [pod(f"p{n}", app, f"10.1.0.{n + 1}", node="n") for n in numbers]
+        labels = None if what == "Service" else self.labels
+        return [service(f"own{n}", labels, clusterIP=f"10.97.0.{n + 1}") for n in numbers]
+
+
+def stored(engine):
+    """Return the number of records by collection. A view has none of its own."""
+    records = Counter()
+    for each in engine._collections:
+        records[each.name] += 0 if isinstance(each, View) else len(each.values)
+    return records
+
+
+def count_runs(engine):
+    """Return a counter that receives the keys that each collection runs from now on."""
+    runs = Counter()
+
+    def counted(name, run):
+        return lambda key: (runs.update([name]), run(key))
+
+    for each in engine._collections:
+        each.run = counted(each.name, each.run)
+    return runs
+
+
+def for_each(counts):
+    """Leave out what a batch costs once, however many objects it has."""
+    return {name: round(count / MORE) for name, count in counts.items() if round(count / MORE)}
+
+
+@pytest.mark.parametrize(("mode", "what"), COSTS)
+def test_one_more_object_costs_what_it_did(mode, what):
+    growing = Growing(mode)
+    growing.prepare(what)
+    east, engine = growing.east, growing.east.world.engine
+    east.apply(growing.changes(what, range(FEW)))
+    before, runs = stored(engine), count_runs(engine)
+    east.apply(growing.changes(what, range(FEW, FEW + MORE)))
+    runs, records = for_each(runs), for_each(stored(engine) - before)
+    assert (sum(runs.values()), sum(records.values())) == COSTS[mode, what], f"{runs=}\n{records=}"
