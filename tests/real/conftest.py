@@ -8,6 +8,7 @@ import pytest
 from tests.real import sample
 from tests.real.clusters import Cluster, at_once, offered
 from tests.real.empty import empty_clusters
+from tests.real.failure_report import CoreUse, report
 
 
 class Mesh(NamedTuple):
@@ -18,10 +19,24 @@ class Mesh(NamedTuple):
     north: Cluster
 
 
-def pytest_runtest_logreport(report):
-    """Show a failure at once, because the end of the run may be an hour away."""
-    if report.failed:
-        print(f"\n{report.longreprtext}", flush=True)
+_CORES = pytest.StashKey[CoreUse]()
+
+
+def pytest_configure(config):
+    config.stash[_CORES] = cores = CoreUse()
+    config.add_cleanup(cores.close)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    """Show a failure at once, because the end of the run may be an hour away. The report comes first."""
+    result = yield
+    if result.failed:
+        named = (os.environ.get(f"PEERD_TEST_{name}", "") for name in ("CONTEXTS", "EMPTY", "ISTIOD", "JOIN"))
+        contexts = dict.fromkeys(filter(None, ",".join(named).split(",")))
+        lines = report(item.config.stash[_CORES], map(Cluster, contexts), result.start)
+        print("", *lines, result.longreprtext, sep="\n", flush=True)
+    return result
 
 
 @pytest.fixture
