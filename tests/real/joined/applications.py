@@ -4,7 +4,7 @@ import os
 import subprocess
 from typing import NamedTuple
 
-from tests.real.pods import IMAGE, named, pod_spec
+from tests.real.pods import IMAGE, cpu, named, pod_spec
 from tests.real.with_istiod import shop
 
 CLIENTS = "clients"
@@ -97,17 +97,24 @@ def _pod(name, spec):
 
 
 def servers():
-    yield _pod("nginx", pod_spec("witness", APPLICATIONS["nginx"].answer, resources={}))
+    yield _pod("nginx", pod_spec("witness", APPLICATIONS["nginx"].answer))
     for name, each in APPLICATIONS.items():
         if each.server:
-            yield _pod(name, {"containers": [{"name": name, "image": each.image, "command": each.server}]})
+            yield _pod(
+                name,
+                {
+                    "containers": [
+                        {"name": name, "image": each.image, "command": each.server, "resources": cpu("25m")}
+                    ]
+                },
+            )
 
 
 def clients():
     """One Pod, with a container for each client."""
     env = [{"name": "PGPASSWORD", "valueFrom": {"secretKeyRef": {"name": "postgres", "key": "password"}}}]
     containers = [
-        {"name": name, "image": each.image, "command": each.idle, "env": env}
+        {"name": name, "image": each.image, "command": each.idle, "env": env, "resources": cpu("10m")}
         for name, each in APPLICATIONS.items()
     ]
     return _pod(CLIENTS, {"containers": containers})
