@@ -10,7 +10,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from tests.real.clusters import GATEWAYS, SYSTEM, at_once, until
 from tests.real.joined.streams import NAMES
-from tests.real.joined.team import generated
+from tests.real.joined.team import generated, istiod
 from tests.real.pods import named, pod_spec
 from tests.real.with_istiod import shop
 
@@ -101,8 +101,22 @@ def until_all_answer(cluster, hosts):
     assert [host for host, answer in answers.items() if not answer] == []
 
 
+def until_at_rest(cluster):
+    """Wait until neither peerd nor istiod has work left from the creation of the Services.
+
+    Behind waypoints, istiod works for minutes after peerd's last write, and writes a status for each Service.
+    """
+    until_status_is_written(cluster)
+    (pod,), used = cluster.pods(istiod(cluster)), []
+
+    def is_idle():
+        used.append(cluster.metric(pod, "process_cpu_seconds_total"))
+        return len(used) > 1 and used[-1] - used[-2] < 0.5
+
+    until(is_idle, "istiod uses less than 5 % of a core", 600, pause=10)
+
+
 def until_status_is_written(cluster):
-    """So each fault meets a cluster at rest."""
     (writer,) = (pod for pod in cluster.pods(cluster.peerd()) if cluster.metric(pod, "peerd_writes"))
     until(lambda: not cluster.metric(writer, "peerd_writes_pending"), "no write waits", 600, pause=3)
 

@@ -76,7 +76,7 @@ def test_a_short_cut_causes_few_writes_and_no_race(team):
             labels = EVERYWHERE | BEHIND_WAYPOINT if _HAS_WAYPOINTS else EVERYWHERE
             services.create(team, labels, standbys=SERVICES[1::2])
             until_all_answer(east, list(map(ordinary, SERVICES)))
-            at_once(until_status_is_written, team.clusters)
+            at_once(services.until_at_rest, team.clusters)
             plan = Stream(east, list(map(ordinary, SERVICES)), contexts(west, north), rate=20)
             with streaming({"all": plan}) as streams:
                 before = at_once(services.requests_to_write, team.clusters)
