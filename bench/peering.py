@@ -3,8 +3,8 @@
 The benchmark runs one real `peerd serve` and one ztunnel-like client on the loopback address. Fake peers run
 in a helper process. Each peer has its own CA, certificate, address and Gateway. For other numbers of peers:
 `python -m bench.peering 10 100`. If you set PEERD_LINKING=automatic, all clusters link automatically and
-share their views. With BASELINE=/path/to/peerd, that program of an earlier version runs first, and the
-benchmark compares their memory and time to sync. The metrics are read all the time, as a Prometheus does.
+share their views. The metrics are read all the time, as a Prometheus does. The benchmark `first-sync`
+compares the sync with that of an earlier version.
 """
 
 import asyncio
@@ -16,7 +16,6 @@ import tempfile
 import time
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
-from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.request import urlopen
@@ -139,17 +138,14 @@ async def synced(root: Path, kind: str, peers: int, program: Path = PEERD) -> As
         process.wait()
 
 
-async def dialled(
-    root: Path, figures: Figures, peers: int, *, distinct: bool, baseline: Path | None = None
-) -> dict[str, float]:
-    """Measure this checkout or *baseline*. Return the figures that are compared, by name."""
-    case = f"{peers}-{'distinct' if distinct else 'same'}"
-    kind, bars = f"{case}-baseline" if baseline else case, not baseline and peers == SIZES[-1]
+async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool) -> None:
+    """Measure a peerd that dials its peers, during its first sync and afterwards."""
+    kind, bars = f"{peers}-{'distinct' if distinct else 'same'}", peers == SIZES[-1]
     helper = Helper("bench._peers")
     try:
         helper.ask("serve", root=str(root / "certs"), peers=peers, names=SERVICES, distinct=distinct)
         figures.begin()
-        async with synced(root, kind, peers, baseline or PEERD) as peerd:
+        async with synced(root, kind, peers) as peerd:
             memory = resident(peerd.pid)
             figures.figure(f"resumed-{kind}", peerd.ztunnel.resumed, "streams")
             figures.figure(f"sync-{kind}", peerd.seconds, "s", within=90.0 if bars else None)
@@ -158,11 +154,9 @@ async def dialled(
             figures.figure(f"cpu-sync-{kind}", spent, "ms for each service")
             most = 1536.0 if distinct else 1024.0
             figures.figure(f"rss-{kind}", memory, "MiB", at_most=most if bars else None)
-            if not baseline:
-                await changing(figures, helper, peerd.ztunnel, peerd.pid, kind, bars=bars)
-                # A gateway that misses probes makes all its services cost more.
-                figures.figure(f"failing-gateways-{kind}", failing_gateways(peerd.http), "peers", at_most=0)
-        return {f"sync-{case}": peerd.seconds, f"rss-{case}": memory}
+            await changing(figures, helper, peerd.ztunnel, peerd.pid, kind, bars=bars)
+            # A gateway that misses probes makes all its services cost more.
+            figures.figure(f"failing-gateways-{kind}", failing_gateways(peerd.http), "peers", at_most=0)
     finally:
         helper.stop()
 
@@ -248,18 +242,13 @@ def resident(pid: int) -> float:
 
 def main(sizes: tuple[int, ...] = SIZES) -> int:
     figures = Figures("peering", SEED)
-    baseline = os.environ.get("BASELINE")
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         make_cas(root)
         for peers in sizes:
             bars = peers == SIZES[-1]
             for distinct in (True, False):
-                measure = partial(dialled, root, figures, peers, distinct=distinct)
-                earlier = asyncio.run(measure(baseline=Path(baseline))) if baseline else {}
-                present = asyncio.run(measure())
-                for name, value in earlier.items():
-                    figures.figure(f"{name}-ratio", present[name] / value, "x", at_most=1.1 if bars else None)
+                asyncio.run(dialled(root, figures, peers, distinct=distinct))
             asyncio.run(inbound(root, figures, peers, bars=bars))
     return figures.finish()
 

@@ -19,18 +19,18 @@ from tests.support.rigs.clusters import namespace, node, pod, service
 from tests.support.rigs.routing import Mesh
 
 COSTS = {  # keys that the engine runs, and records that it stores
-    ("standalone", "Pod"): (0, 0),
-    ("standalone", "Pod of a shared Service"): (0, 0),
-    ("standalone", "Service"): (0, 0),
-    ("standalone", "shared Service"): (0, 0),
-    ("standalone", "import with a new name"): (0, 0),
-    ("standalone", "import of a known name"): (0, 0),
-    ("addon", "Pod"): (0, 0),
-    ("addon", "Pod of a shared Service"): (0, 0),
-    ("addon", "Service"): (0, 0),
-    ("addon", "shared Service"): (0, 0),
-    ("addon", "import with a new name"): (0, 0),
-    ("addon", "import of a known name"): (0, 0),
+    ("standalone", "Pod"): (4, 5),
+    ("standalone", "Pod of a shared Service"): (8, 9),
+    ("standalone", "Service"): (18, 17),
+    ("standalone", "shared Service"): (76, 63),
+    ("standalone", "import with a new name"): (27, 30),
+    ("standalone", "import of a known name"): (16, 9),
+    ("addon", "Pod"): (4, 5),
+    ("addon", "Pod of a shared Service"): (8, 9),
+    ("addon", "Service"): (20, 17),
+    ("addon", "shared Service"): (102, 68),
+    ("addon", "import with a new name"): (125, 64),
+    ("addon", "import of a known name"): (82, 29),
 }
 FEW = 5  # objects of each kind exist already, so that nothing is the first of its kind
 MORE = 20
