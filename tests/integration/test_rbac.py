@@ -31,10 +31,13 @@ LEFT_OVER = kube_object(
 )
 
 
-async def test_every_right_is_used_and_nothing_is_refused(new_api_server, two_api_servers, mesh):
-    """The test combines the API requests of all scenarios below."""
+async def test_every_right_is_used_and_nothing_is_refused(new_api_server, mesh):
+    """The test combines the API requests of all scenarios below.
+
+    It shares no server, because late requests and left-over objects of other tests would count too.
+    """
     old = new_api_server(flags=["--feature-gates=WatchList=false"])
-    east, west = two_api_servers
+    east, west = new_api_server(), new_api_server()
     marks = [(server, server.audit.mark()) for server in (old, east, west)]
     await alone(old, mesh)
     await linked(east, west, mesh)
