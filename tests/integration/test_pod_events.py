@@ -75,11 +75,12 @@ async def _events(server: ApiServer, query: dict[str, str], last_version: str = 
     return decoded
 
 
-async def test_a_pod_as_protobuf_is_the_pod_as_json(api_server: ApiServer) -> None:
+async def test_a_pod_as_protobuf_is_the_pod_as_json(api_server, request):
     since = api_server.admin.request("GET", "/api/v1/pods")["metadata"]["resourceVersion"]
     for pod in (PLAIN, RICH):
         api_server.admin.create(pod)
     api_server.admin.delete(RICH)  # the Pod has a finalizer, so it stays and gets a deletionTimestamp
+    request.addfinalizer(lambda: api_server.admin.patch(RICH, {"metadata": {"finalizers": None}}))
     last = api_server.admin.get(RICH)["metadata"]["resourceVersion"]
     events = await _events(api_server, {"watch": "true", "resourceVersion": since}, last)
     latest = {event.head.key.name: event for event in events}
@@ -100,7 +101,7 @@ async def _list(server, **query):
 
 
 async def test_pages_as_protobuf_have_the_pods_of_the_list_as_json(api_server):
-    for pod in (PLAIN, RICH):
+    for pod in (PLAIN, RICH | {"metadata": RICH["metadata"] | {"finalizers": []}}):
         api_server.admin.create(pod)
     listed = api_server.admin.request("GET", "/api/v1/pods")["items"]
     version, token, first = read_pod_page((await _list(api_server, limit="1")).body)
