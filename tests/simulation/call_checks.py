@@ -15,7 +15,7 @@ class CallChecks(Checks):
     def __init__(self, fabric, *run):
         super().__init__(*run)
         self._fabric = fabric
-        self._paths = {}  # by ztunnel, peer and gateway address: the path's fault, and since when it is so
+        self._paths = {}  # by ztunnel, peer, gateway address and its owner: the fault, and since when
 
     def look(self, now, clients):
         before, self._paths = self._paths, {}
@@ -46,7 +46,8 @@ class CallChecks(Checks):
             if _has_named_another_network(replica, workload):
                 continue
             offered.add(service)
-            path = client.name, peer, _gateway_of(workload)
+            # An address that is given up has a new fault, even if it had the same kind at the last look.
+            path = client.name, peer, (gateway := _gateway_of(workload)), self._fabric.cluster_at(gateway)
             if path not in self._paths:
                 fault = self._fault(replica, path)
                 same = path in before and before[path][0] == fault
@@ -54,7 +55,7 @@ class CallChecks(Checks):
                 self._paths[path] = fault, max(before[path][1] if same else now, start, edited)
             fault, since = self._paths[path]
             if fault and now - since > (
-                LEFT_WITHIN.get(fault, PODS_LEFT_WITHIN) if path[2] else PODS_LEFT_WITHIN
+                LEFT_WITHIN.get(fault, PODS_LEFT_WITHIN) if gateway else PODS_LEFT_WITHIN
             ):
                 dead.append((workload, names, now - since))
             elif (
@@ -72,7 +73,7 @@ class CallChecks(Checks):
 
     def _fault(self, replica, path):
         """Return what happens to a new connection: "" if it works, and None if that depends on the Pods."""
-        _, peer, gateway = path
+        _, peer, gateway, _ = path
         if any(cluster == peer for cluster, _ in self._fabric.unreached):
             return None
         if gateway:
