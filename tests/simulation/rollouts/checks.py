@@ -27,6 +27,10 @@ class RolloutChecks(IstiodChecks):
     def local_pod_changed(self, address, *, ready):
         self._stopped_at[address] = inf if ready else self._world.loop.time()
 
+    def routes_edited(self, name):
+        """Two waypoints differ until each cluster knows the other's edit, and so long the peer stands by."""
+        self._withdrawn |= {route for route in self._allowed if route.name == name}
+
     def check_local_pods(self, now):
         """A Pod must stay out too, so each write leads to a new check."""
         east = self._world.east

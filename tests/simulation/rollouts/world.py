@@ -58,7 +58,10 @@ class RolloutWorld(AddonWorld):
 
     def configure(self, name, **changes):
         """Change fields of a Service's `App`, and write its objects."""
-        app = self.apps[name] = replace(self.apps[name], **changes)
+        before = self.apps[name]
+        app = self.apps[name] = replace(before, **changes)
+        if len(app.waypoints) > 1 and app.subsets != before.subsets:
+            self.validators.routes_edited(name)
         self.note("world", f"configure {name}: {app}")
         if app.has_twin:
             self.east.apply(objects.service(f"twin-{name}", ports=(HTTP,), selector={"app": name}))
