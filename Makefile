@@ -167,10 +167,10 @@ test-alone: $(STAMP)  ## the tests that mostly compute
 
 unit: test-clusters test-alone
 
-# The seeds are fixed, so that the result depends only on the code. They reach every fault, operator and guarantee
-# several times, and all but the rare transitions (tests/simulation/coverage.py). `make simulate-many` runs new seeds.
-TESTED_SEEDS := 150
-TESTED_FROM := 20261121
+# The seeds are fixed, so that the result depends only on the code. They reach every fault, operator and guarantee,
+# and all but the rare transitions (tests/simulation/coverage.py). `make simulate-many` runs new seeds each week.
+TESTED_SEEDS := 50
+TESTED_FROM := 20270440
 simulation: $(STAMP)
 	nice -n 15 $(BIN)/python -m tests.simulation.simulate --seeds $(TESTED_SEEDS) --from $(TESTED_FROM) --workers 2 --complete
 

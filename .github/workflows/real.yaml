@@ -53,6 +53,17 @@ jobs:
           name: logs-${{ matrix.istio }}-${{ matrix.setup }}
           path: logs
 
+  simulation:
+    if: github.event_name != 'pull_request' && !inputs.only-smoke
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends python3-venv
+      - run: make simulate-many
+
   test-istiod:
     if: github.event_name != 'pull_request' && !inputs.only-smoke
     runs-on: ubuntu-24.04
