@@ -189,6 +189,7 @@ def _status(url):
         with urllib.request.urlopen(url, timeout=30) as answer:
             return answer.status
     except urllib.error.HTTPError as refused:
+        refused.close()
         return refused.code
     except (TimeoutError, OSError):
         return 0
