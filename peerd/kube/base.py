@@ -50,7 +50,7 @@ class ApiTransport(Protocol):
         timeout: float = 30.0,  # noqa: ASYNC109 (part of the request, as in every HTTP client)
         protobuf: bool = False,
     ) -> Response:
-        """Send one request; raises ApiUnreachableError. With *protobuf*, a success may come as that."""
+        """Send one request; raises ApiUnreachableError. With *protobuf*, the body may be protobuf."""
 
     def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
         """GET *path* and yield the response as batches of lines. Raises ApiError and ApiUnreachableError."""

@@ -46,7 +46,7 @@ class CallChecks(Checks):
             if _has_named_another_network(replica, workload):
                 continue
             offered.add(service)
-            # An address that is given up has a new fault, even if it had the same kind at the last look.
+            # When a gateway moves, its old address fails for a new reason. So the time starts again.
             path = client.name, peer, (gateway := _gateway_of(workload)), self._fabric.cluster_at(gateway)
             if path not in self._paths:
                 fault = self._fault(replica, path)

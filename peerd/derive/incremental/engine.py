@@ -178,7 +178,7 @@ class Engine:
         return Filter(self, name, sources, keeps)
 
     def while_any(self, switch: Collection[Any, Any], source: Collection[K, V]) -> Collection[K, V]:
-        """Keep the records of *source* only while *switch* has a record, such as a feature that is in use."""
+        """Keep the records of *source* only while *switch* has a record. Use it for a rare feature."""
         return Switched(self, f"{source.name}, while there are {switch.name}", source, switch)
 
     def view(self, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]) -> View[K, V]:

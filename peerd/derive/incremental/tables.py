@@ -112,7 +112,7 @@ class Collection(Generic[K, V]):
     def follow(self, dependent: Collection[K, Any], among: Collection[K, Any] | None = None) -> None:
         """From now on, whenever a record changes here, mark its key dirty in *dependent*.
 
-        With *among*, only the keys of that collection count. So a rare feature costs other records no run.
+        With *among*, mark only the keys that this other collection has.
         """
         if self.rank >= dependent.rank:
             raise FlowError(f"{dependent.name} cannot follow {self.name}, which was made after it")

@@ -28,7 +28,7 @@ class RolloutChecks(IstiodChecks):
         self._stopped_at[address] = inf if ready else self._world.loop.time()
 
     def routes_edited(self, name):
-        """Two waypoints differ until each cluster knows the other's edit, and so long the peer stands by."""
+        """Allow the peer to stand by, as it does until both clusters know that their routes are equal."""
         self._withdrawn |= {route for route in self._allowed if route.name == name}
 
     def check_local_pods(self, now):
