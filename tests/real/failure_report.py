@@ -5,6 +5,7 @@ Full cores excuse no failure, because peerd may be what filled them. The report 
 
 import json
 import os
+import subprocess
 import threading
 import time
 from collections import Counter, defaultdict, deque
@@ -90,7 +91,8 @@ def report(cores, clusters, since):
         try:
             for second, text in verdicts(cluster, since):
                 by_second[second].append(text)
-        except (AssertionError, ValueError) as error:  # the scenario may have broken the cluster
+        # The scenario may have broken the cluster.
+        except (AssertionError, ValueError, OSError, subprocess.TimeoutExpired) as error:
             lines.append(f"the verdicts of {cluster} cannot be read: {error}")
     used = {second: users for second, users in list(cores.seconds) if second >= int(since)}
     for second in sorted(used.keys() | by_second.keys()):
