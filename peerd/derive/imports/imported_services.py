@@ -212,9 +212,19 @@ class Imports:
         name = "sources as imports see them"
         self.waiting = waiting = WaitingHealth(self._lacks_health, self._derive_again)
         self._sources: Collection[str, Source] = (
-            Stepwise(engine, name, sources, _only_probes_differ, itemgetter(1), due=waiting.due)
+            Stepwise(
+                engine,
+                name,
+                sources,
+                _only_probes_differ,
+                itemgetter(1),
+                due=waiting.due,
+                concerned=_concerned,
+            )
             if given.settings.mode.has_mirrors
-            else engine.gradual(name, sources, _same_permissions, self._cost, waiting.due)
+            else engine.gradual(
+                name, sources, _same_permissions, self._cost, waiting.due, concerned=_concerned
+            )
         )
         unrefuted = engine.distinct(
             "links that may work", (sources,), lambda to: [ONLY] * _may_work(to.origin)
@@ -494,6 +504,13 @@ def _only_probes_differ(old: Source, new: Source) -> bool:
     """Return whether a peer has only another health. If its gateway comes or goes, no import can wait."""
     has_address = {each.origin.gateway_health is not Health.NO_ADDRESS for each in (old, new)}
     return len(has_address) == 1 and new == _probed_like(new, old, _as_fresh_as(new.origin, old.origin))
+
+
+def _concerned(old: Source, new: Source) -> Callable[[ImportKey], bool] | None:
+    """Let a verdict on some services leave the peer's other imports alone."""
+    if new != msgspec.structs.replace(old, service_health=new.service_health):
+        return None
+    return lambda key: old.service_health.get(key[1]) != new.service_health.get(key[1])
 
 
 def _probed_like(model: Source, source: Source, origin: Origin) -> Source:

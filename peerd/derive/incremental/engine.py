@@ -32,6 +32,7 @@ from typing import Any
 
 from peerd.derive.incremental.graph import (
     Aggregate,
+    Concerned,
     Derived,
     DerivedMany,
     Filter,
@@ -192,9 +193,11 @@ class Engine:
         can_wait: Callable[[V, V], bool],
         cost: Callable[[V, Any], int] = lambda _record, _reader: 1,
         due: Callable[[Any], Iterable[Any]] = lambda reader: (reader,),
+        *,
+        concerned: Concerned = lambda _old, _new: None,
     ) -> Gradual[K, V]:
         """Make a view of *source* whose readers may run in later batches if *can_wait*(old, new) is true."""
-        return Gradual(self, name, source, can_wait, cost, due=due)
+        return Gradual(self, name, source, can_wait, cost, due=due, concerned=concerned)
 
     def memo(self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:
         """Make a cache of *function*: `context.ask(memo, argument)` returns `function(context, argument)`."""

@@ -321,6 +321,21 @@ class View(Collection[K, V]):
         if old is None or new is None or not self._same_part(old, new):
             self._announce(key, old, new)
 
+    def readers(
+        self, key: K, concerns: Callable[[Any], bool] | None = None
+    ) -> list[tuple[Collection[Any, Any], Any]]:
+        """Return the collection and key of each reader of a record, or of those that a change *concerns*."""
+        return [
+            (dependent, reader)
+            for dependent, edge in self._edges.items()
+            for reader in edge.of(key)
+            if concerns is None or concerns(reader)
+        ]
+
+
+Concerned = Callable[[Any, Any], Callable[[Any], bool] | None]
+"""From a record's old and new value to a test for the keys of the readers that must run; None if all must."""
+
 
 class Gradual(View[K, V]):
     """A view for records that may each have thousands of readers.
@@ -343,9 +358,10 @@ class Gradual(View[K, V]):
         cost: Callable[[V, Any], int],
         *,
         due: Callable[[Any], Iterable[Any]],
+        concerned: Concerned,
     ) -> None:
         super().__init__(engine, name, source, same_part)
-        self._cost, self._due = cost, due
+        self._cost, self._due, self._concerned = cost, due, concerned
         self._readers: dict[K, list[tuple[Collection[Any, Any], Any]] | None] = {}  # None: all must run
         self._old: dict[K, tuple[V, ...]] = {}
         self.replaced: Collection[K, tuple[V, ...]] = Collection(engine, f"replaced {name}")
@@ -354,7 +370,9 @@ class Gradual(View[K, V]):
         if old is not None and new is not None and self._same_part(old, new):
             earlier = self._old.get(key, ())
             if len(earlier) < GRADUAL_CHANGES.value:
-                self._readers[key] = None
+                waiting, concerns = self._readers.get(key, []), self._concerned(old, new)
+                is_for_all = waiting is None or concerns is None
+                self._readers[key] = None if is_for_all else (waiting or []) + self.readers(key, concerns)
                 self._old[key] = (*earlier, old)
                 self.dirty[None] = None
                 return
@@ -372,9 +390,8 @@ class Gradual(View[K, V]):
         room = GRADUAL_READERS.value
         while room > 0 and self._readers:
             key = next(iter(self._readers))
-            readers = self._readers.pop(key) or [
-                (dependent, reader) for dependent, edge in self._edges.items() for reader in edge.of(key)
-            ]
+            if (readers := self._readers.pop(key)) is None:
+                readers = self.readers(key)
             while room > 0 and readers:
                 dependent, reader = readers.pop()
                 dependent.dirty.update(dict.fromkeys(self._due(reader)))

@@ -9,7 +9,7 @@ from math import ceil
 from typing import Any
 
 from peerd.derive.incremental.engine import Engine
-from peerd.derive.incremental.graph import Union, View
+from peerd.derive.incremental.graph import Concerned, Union, View
 from peerd.derive.incremental.tables import Collection, K, V
 
 GROUPS_IN_STEP = 64
@@ -31,18 +31,18 @@ class Stepwise(View[K, V]):
         group: Callable[[Any], Hashable],
         *,
         due: Callable[[Any], Iterable[Any]],
+        concerned: Concerned = lambda _old, _new: None,
     ) -> None:
         super().__init__(engine, name, source, can_wait)
-        self._group, self._due = group, due
+        self._group, self._due, self._concerned = group, due, concerned
         self._waiting: dict[Hashable, list[tuple[Collection[Any, Any], Any]]] = {}
 
     def _changed(self, key: K, old: V | None, new: V | None) -> None:
         if old is None or new is None or not self._same_part(old, new):
             self._announce(key, old, new)
             return
-        for dependent, edge in self._edges.items():
-            for reader in edge.of(key):
-                self._waiting.setdefault(self._group(reader), []).append((dependent, reader))
+        for dependent, reader in self.readers(key, self._concerned(old, new)):
+            self._waiting.setdefault(self._group(reader), []).append((dependent, reader))
         self.dirty[None] = None
 
     def run(self, _key: Any) -> None:

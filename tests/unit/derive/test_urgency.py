@@ -6,10 +6,11 @@ from msgspec.structs import replace
 from peerd.derive.imports.waiting_health import Urgency
 from peerd.model.changes import PeerChange
 from peerd.model.federation import Freshness
+from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders.kube_objects import HTTP
 from tests.support.rigs.addon import BY_RULE, Addon
-from tests.support.rigs.clusters import service
-from tests.support.rigs.routing import FAILING, GLOBAL, RECOVERING, Mesh, percent, pods, scale
+from tests.support.rigs.clusters import pod, service
+from tests.support.rigs.routing import ADDRESSES, FAILING, GLOBAL, RECOVERING, Mesh, percent, pods, scale
 
 
 def paced(**options):
@@ -58,3 +59,26 @@ def test_the_only_peer_with_a_port_does_not_wait():
     mesh.probed("north", RECOVERING)
     assert not any(map(mesh.east.world.waiting_health.count, (Urgency.MOVE, Urgency.NO_MOVE)))
     assert "unreachable" not in {each.reason for each in mesh.shown().clusters}
+
+
+@pytest.mark.parametrize("mode", [Mesh, Addon])
+def test_a_verdict_on_one_service_does_not_judge_those_that_wait_again(mode):
+    names = "reviews", "ratings", "details"
+
+    def objects(_cluster):
+        labels = BY_RULE if mode is Addon else GLOBAL
+        for number, name in enumerate(names, 1):
+            yield service(name, labels, clusterIP=f"10.97.0.{number}")
+            yield pod(name, name, f"10.2.0.{number}")
+
+    ours = [service(name, BY_RULE, clusterIP=f"10.96.0.{at}") for at, name in enumerate(names, 1)]
+    mesh = Addon(*ours, objects=objects) if mode is Addon else Mesh(objects=objects)
+    mesh.east.world.let_health_wait()
+    mesh.probed("west", FAILING)
+    mesh.probed("west", RECOVERING)
+    waiting, judged = mesh.east.world.waiting_health, set()
+    assert waiting.count(Urgency.MOVE) == len(names)
+    waiting.start(lambda key: judged.add(key[1]) or Urgency.MOVE)
+    address = ProbedAddress(f"{ADDRESSES['west']}:15008", RECOVERING)
+    mesh.results("west", Probed((address,), services={"shop/ratings": FAILING}))
+    assert judged == {"shop/ratings"}
