@@ -292,7 +292,7 @@ PEER_REPLICAS = Limit("peer_replicas", 100, "streams",
 PEER_DIALS = Limit("peer_dials", 100, "connections",
     "Further connections to peers wait.",
     "Two thousand TLS handshakes at the same time would all time out and start again.")
-PEER_SYNCS = Limit("peer_syncs", 50, "messages",
+PEER_SYNCS = Limit("peer_syncs", 24, "messages",
     "Further large messages of peers wait; small ones do not.",
     "Two thousand first syncs at once would give derivation so much work that one batch takes many seconds.")
 PEER_PROBES = Limit("peer_probes", 4, "peers",

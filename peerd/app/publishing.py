@@ -219,7 +219,8 @@ class Publishing:
             if await is_set_within(self._changed, _CHECK_SECONDS):
                 await asyncio.sleep(_FLUSH_SECONDS)
             self._changed.clear()
-            self._statuses.flush()
+            if self._statuses.flush():
+                self._changed.set()
             self._record_problems()
 
     def _gateway_controller(self, objects: KubeClient) -> GatewayController:

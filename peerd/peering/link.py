@@ -11,7 +11,7 @@ import structlog
 from msgspec.structs import replace
 
 from peerd.identity.open_streams import CertificateExpired
-from peerd.limits import PEER_CHANGES, PEER_DIALS, PEER_SYNCS, hit
+from peerd.limits import PEER_CHANGES, hit
 from peerd.model.clock import Clock
 from peerd.model.federation import Answers, HostPort, RemotePeer
 from peerd.model.gateway_history import host_port
@@ -30,6 +30,7 @@ from peerd.peering.core.validation import PeerIsSelfError, check_certificate
 from peerd.peering.discovery_peers import DiscoveryPeers
 from peerd.peering.peers import PeerTable, PeerTraffic
 from peerd.peering.rounds import Rounds
+from peerd.peering.syncs import Syncs
 from peerd.peering.targets import Resolve, Target, Targets, resolve_host, resolver_of_announced
 from peerd.transport.base import Channel, ClientStream, PeerCertificate, StatusCode, StreamClosed
 from peerd.transport.tasks import Slice, first_of, is_set_within, run_in_turns
@@ -100,8 +101,7 @@ class LinkParts:
 
     def __post_init__(self) -> None:
         self.resolve_announced = resolver_of_announced(self.resolve, self.owner)
-        self.dials = asyncio.Semaphore(PEER_DIALS.value)  # links that connect
-        self.syncs = asyncio.Semaphore(PEER_SYNCS.value)  # links that import a large message
+        self.syncs = Syncs()
         self.rounds = Rounds(self.publish or self.derived)  # after a link's first sync, for small messages
         self.discovery = DiscoveryPeers(self.source) if self.automatic else None
 
@@ -251,9 +251,7 @@ class PeerLink:
         """Open the data stream at *target*. If that succeeds, the caller must close the channel."""
         channel = self._parts.connect(target.host, target.port)
         try:
-            if self._parts.dials.locked():
-                hit(PEER_DIALS)
-            async with self._parts.dials:
+            async with self._parts.syncs.dialling():
                 stream = await self._parts.open(channel, self._remote, self._hello)
             if target.announced is None:
                 self._shown = stream.certificate
@@ -299,10 +297,10 @@ class PeerLink:
         for request in session.open():
             await stream.send(request)
         while (message := await stream.receive()) is not None:
-            was_in_sync = session.in_sync
-            if was_in_sync and len(message) < _LARGE_MESSAGE:
+            was_in_sync, is_large = session.in_sync, len(message) >= _LARGE_MESSAGE
+            if was_in_sync and not is_large:
                 await self._join_round()
-            async with self._room_for(message):
+            async with self._parts.syncs.importing() if is_large else nullcontext():
                 delivery = await run_in_turns(session.receive(message))
                 refused = await self._put(delivery)
             settled = session.settle(delivery, refused)
@@ -351,13 +349,6 @@ class PeerLink:
             hit(PEER_CHANGES)
             await asyncio.sleep(wait)
 
-    def _room_for(self, message: bytes) -> AbstractAsyncContextManager[None]:
-        if len(message) < _LARGE_MESSAGE:
-            return nullcontext()
-        if self._parts.syncs.locked():
-            hit(PEER_SYNCS)
-        return self._parts.syncs
-
     def _ask_for_members(self, session: PeerSession) -> list[bytes]:
         info, discovery = self._importer.counts(self._key).info, self._parts.discovery
         if discovery is None or info is None or CAPABILITY not in info.capabilities:
@@ -399,10 +390,10 @@ class PeerLink:
 
     async def _put(self, delivery: Delivery) -> dict[str, str]:
         refused: dict[str, str] = {}
-        for start in range(0, len(delivery.puts), IMPORT_BATCH):
-            batch = delivery.puts[start : start + IMPORT_BATCH]
-            await self._reserve(len(batch))
-            refused |= self._importer.put(self._key, delivery.type_url, batch)
+        batches = self._parts.syncs.batches(delivery.puts)
+        for left in range(len(delivery.puts), 0, -IMPORT_BATCH):
+            await self._reserve(min(left, IMPORT_BATCH))
+            refused |= self._importer.put(self._key, delivery.type_url, next(batches))
         return refused
 
     async def _remove(self, type_url: str, names: Sequence[str]) -> None:

@@ -6,6 +6,7 @@ gateway_conditions.py and service_conditions.py.
 """
 
 from collections.abc import Callable, Iterable
+from itertools import islice
 from typing import Any, TypeVar
 
 import msgspec
@@ -49,6 +50,7 @@ PEERD_CONDITIONS = frozenset(
 
 # The status of a Gateway is more than a report: istiod, peers and a new peerd act on it.
 _OF_GATEWAY, _REPORT = Turn(topics=()), Turn(Urgency.REPORT, topics=())
+_GATEWAYS_AT_ONCE = 10  # the writer cannot write them faster, and thousands would stop peerd for a second
 
 
 class StatusPublisher:
@@ -93,6 +95,7 @@ class StatusPublisher:
         # The published state.
         self._started: float | None = None
         self._changed: dict[tuple[str, ObjectKey], None] = {}
+        self._changed_gateways: dict[tuple[str, ObjectKey], None] = {}
         self._outdated: Turns[ObjectKey] = Turns()  # Services whose status waits for the budget
         self._budget, self._rewrites = budget, Work(STATUS_REWRITES)
         self._first = FirstStatuses()
@@ -209,13 +212,16 @@ class StatusPublisher:
         """An estimate of how many statuses still wait here, before they go to the writer."""
         return max(len(self._first), len(self._outdated))
 
-    def flush(self) -> None:
+    def flush(self) -> bool:
+        """Pass the changed statuses to the writer. Return whether Gateways wait for the next call."""
         if self._started is None:
-            return
+            return False
         now = self._clock.monotonic()
         self.update_names(self.calls.scaled_down(self._clock.time()))
         self._mark_due(now)
         changed, self._changed = self._changed, {}
+        for place in list(islice(self._changed_gateways, _GATEWAYS_AT_ONCE)):
+            changed[place] = self._changed_gateways.pop(place)
         for kind, key in sorted(changed, key=lambda place: place[0] == "ServiceExport"):
             value = self._objects[kind].get(key)
             if value is None:
@@ -240,6 +246,7 @@ class StatusPublisher:
                 self._published.add(ref)
                 meta = {"name": key.name} | ({"namespace": key.namespace} if key.namespace else {})
                 self._writer.ensure(ref, {"metadata": meta, "status": status}, turn=turn)
+        return bool(self._changed_gateways)
 
     def _mark_due(self, now: float) -> None:
         """Mark the objects whose status has waited long enough."""
@@ -329,7 +336,7 @@ class StatusPublisher:
                 self._faults.note_change(service, now)
 
     def _mark(self, kind: str, key: ObjectKey) -> None:
-        self._changed[kind, key] = None
+        (self._changed_gateways if kind == "Gateway" else self._changed)[kind, key] = None
         if kind == "Service" and key in self._objects["ServiceExport"]:
             self._changed["ServiceExport", key] = None
 

@@ -474,7 +474,7 @@ async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(new_pee
 
 
 async def test_large_messages_wait_for_each_other_but_small_ones_do_not(new_peer, monkeypatch):
-    monkeypatch.setattr("peerd.peering.link.PEER_SYNCS", PEER_SYNCS._replace(value=1))
+    monkeypatch.setattr("peerd.peering.syncs.PEER_SYNCS", PEER_SYNCS._replace(value=1))
     derived, before = asyncio.Event(), hits(PEER_SYNCS)
     east, keys = new_peer("east", derived=derived.wait), []
     await east.start()

@@ -87,7 +87,8 @@ class StatusRig:
 
     async def work(self, seconds=0):
         for second in range(seconds + 1):
-            self.statuses.flush()
+            while self.statuses.flush():
+                pass
             while await self.writer.work() == 0:
                 pass
             if second < seconds:

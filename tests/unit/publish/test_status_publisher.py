@@ -368,3 +368,16 @@ async def test_the_status_of_a_service_waits_for_objects_that_carry_calls(rig):
     rig.gateway()
     await rig.work()
     assert [write[1] for write in rig.api.writes] == ["gateways", "services"]
+
+
+async def test_the_statuses_of_many_links_are_computed_in_parts_and_all_are_written(rig):
+    rig.statuses.start()
+    for number in range(25):
+        spec = {
+            "gatewayClassName": "istio-remote",
+            "addresses": [{"type": "IPAddress", "value": "192.0.2.1"}],
+        }
+        rig.api.put("gateways", {"metadata": {"namespace": "ns", "name": f"c{number}"}, "spec": spec})
+    assert rig.statuses.flush(), "some wait for the next call"
+    await rig.work(5)
+    assert all(rig.status(name=f"c{number}") for number in range(25))

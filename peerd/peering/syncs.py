@@ -1,0 +1,66 @@
+"""Paces the links that connect and import much at the same time, as after a start (decision D54)."""
+
+import asyncio
+from bisect import bisect_left
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from math import inf
+from operator import attrgetter
+
+from peerd.limits import PEER_DIALS, PEER_SYNCS, hit
+from peerd.peering.core.importer import IMPORT_BATCH
+from peerd.peering.core.subscription import Put
+
+_SHORTEST_TURN, _LONGEST_TURN = 0.015, 0.25  # seconds; large imports must not keep a peer from returning
+_NAME = attrgetter("name")
+
+
+class Syncs:
+    """Shared by all links."""
+
+    def __init__(self) -> None:
+        self._dials = asyncio.Semaphore(PEER_DIALS.value)
+        self._turn = asyncio.Lock()
+        self._dialled = -inf
+        self._imports = asyncio.Semaphore(PEER_SYNCS.value)
+        self._reached = ""  # the first name of the latest batch
+
+    @asynccontextmanager
+    async def dialling(self) -> AsyncIterator[None]:
+        """Let links dial one after another, and no faster than their services are imported.
+
+        Otherwise the handshakes of thousands of links would take the CPU time that local changes need.
+        """
+        if self._dials.locked():
+            hit(PEER_DIALS)
+        async with self._dials:
+            async with self._turn:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_LONGEST_TURN), self._imports:
+                        pass
+                now = asyncio.get_running_loop().time
+                await asyncio.sleep(self._dialled + _SHORTEST_TURN - now())
+                self._dialled = now()
+            yield
+
+    def importing(self) -> AbstractAsyncContextManager[None]:
+        """Wait for room to import a large message."""
+        if self._imports.locked():
+            hit(PEER_SYNCS)
+        return self._imports
+
+    def batches(self, puts: Sequence[Put]) -> Iterator[Sequence[Put]]:
+        """Yield the resources of a message in batches. Begin at the name that other links have reached.
+
+        Many peers have the same services. If they import a name together, its definitions are merged once.
+        Import each batch at once: a link that waited first would fall behind the others.
+        """
+        if len(puts) <= IMPORT_BATCH:
+            yield puts
+            return
+        ordered = sorted(puts, key=_NAME)
+        reached = bisect_left(ordered, self._reached, key=_NAME)
+        ordered = ordered[reached:] + ordered[:reached]
+        for start in range(0, len(ordered), IMPORT_BATCH):
+            self._reached = ordered[start].name
+            yield ordered[start : start + IMPORT_BATCH]
