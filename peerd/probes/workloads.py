@@ -16,7 +16,15 @@ from itertools import repeat
 import structlog
 
 from peerd.derive.imports.imported_services import import_key
-from peerd.limits import GATEWAY_PROBES, PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, PROBES, hit
+from peerd.limits import (
+    GATEWAY_PROBES,
+    PROBE_CONNECTIONS,
+    PROBED_ADDRESSES,
+    PROBED_PEERS,
+    PROBED_SERVICES,
+    PROBES,
+    hit,
+)
 from peerd.model.address import Workload
 from peerd.model.clock import Clock
 from peerd.model.kube.meta import ObjectKey
@@ -197,7 +205,8 @@ class WorkloadProber:
         refused = 0
         while True:
             if not self._results(group.link).entrances():
-                await asyncio.sleep(_GATEWAY_FIRST)
+                # Among many links, no gateway gets a new result sooner.
+                await asyncio.sleep(max(_GATEWAY_FIRST, len(self._links) / PROBED_ADDRESSES.value))
                 continue
             began = await self._group_rate.turn()
             check = WorkloadCheck(self._for_groups, group, group.candidates(began))

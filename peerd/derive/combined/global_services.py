@@ -39,6 +39,7 @@ from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import (
     Definition,
     GlobalName,
+    adds_nothing,
     global_load_balancing,
     global_service,
     is_distribution,
@@ -174,7 +175,7 @@ class GlobalServices:
             "names in several clusters", self.definitions, lambda _ctx, _key, group: len(group) > 1 or None
         )
         # `names` also includes ordinary names that are taken over.
-        self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, group: merge(group))
+        self.names = engine.merge("global names", self.definitions, merge, adds_nothing)
         self.wire = engine.derive(
             "global services", self.names, self._service, joined=(hostnames.table, self.closed.names)
         )

@@ -40,6 +40,7 @@ from peerd.derive.incremental.graph import (
     Index,
     Input,
     Memo,
+    Merged,
     PartialIndex,
     Switched,
     Total,
@@ -198,6 +199,16 @@ class Engine:
     ) -> Gradual[K, V]:
         """Make a view of *source* whose readers may run in later batches if *can_wait*(old, new) is true."""
         return Gradual(self, name, source, can_wait, cost, due=due, concerned=concerned)
+
+    def merge(
+        self,
+        name: str,
+        index: Index[K2, V],
+        merge: Callable[[tuple[V, ...]], V2],
+        adds_nothing: Callable[[V2, V], bool],
+    ) -> Merged[K2, V, V2]:
+        """Make a collection with `merge(group)` for each group of *index*, which may have thousands."""
+        return Merged(self, name, index, merge, adds_nothing)
 
     def memo(self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:
         """Make a cache of *function*: `context.ask(memo, argument)` returns `function(context, argument)`."""

@@ -22,6 +22,7 @@ class Total(NamedTuple):
 
 
 _NOTHING = Total(0, 0)
+_FEW = 16  # members of a group
 
 
 class Input(Collection[K, V]):
@@ -150,16 +151,16 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         # If a group has one member, only the member's key is stored here: `_join` puts its record into
         # `values` at once.
         self._groups: dict[K2, Any] = {}
-        self._keys = keys
+        self.sources, self.groups_of = tuple(sources), keys
         self._parts = parts
         for source in sources:
             source.listen(self._changed)
 
     def _changed(self, key: Any, old: Any, new: Any) -> None:
-        groups = () if new is None else tuple(self._keys(key, new))
+        groups = () if new is None else tuple(self.groups_of(key, new))
         if old is not None:
             kept = set(groups)  # there, `_join` replaces the record in place
-            for group in self._keys(key, old):
+            for group in self.groups_of(key, old):
                 if group not in kept:
                     self._leave(group, key)
         if groups:
@@ -224,7 +225,6 @@ class PartialIndex(Index[K2, V]):
         wanted: Collection[K2, Any],
     ) -> None:
         super().__init__(engine, name, sources, self._kept_keys, parts)
-        self._sources = tuple(sources)
         self._all_keys = keys
         self._kept: set[K2] = set()
         self._new: set[K2] = set()
@@ -249,7 +249,7 @@ class PartialIndex(Index[K2, V]):
 
     def run(self, key: Any) -> None:
         if self._new:
-            for source in self._sources:
+            for source in self.sources:
                 for member, record in source.values.items():
                     if groups := [group for group in self._all_keys(member, record) if group in self._new]:
                         self._join_all(groups, member, record)
@@ -257,6 +257,45 @@ class PartialIndex(Index[K2, V]):
             self._new.clear()
             self.dirty.clear()  # the new groups are among the keys that are being run
         super().run(key)
+
+
+class Merged(Tracked[K2, V2], Generic[K2, V, V2]):
+    """`merge(group)` for each group of an index.
+
+    A large group is not merged again for a new member if `adds_nothing(merged record, member)` is true.
+    Otherwise, filling a group one by one would take quadratic time.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        name: str,
+        index: Index[K2, V],
+        merge: Callable[[tuple[V, ...]], V2],
+        adds_nothing: Callable[[V2, V], bool],
+    ) -> None:
+        super().__init__(engine, name)
+        self._index, self._merge, self._adds_nothing = index, merge, adds_nothing
+        for source in index.sources:
+            source.listen(self._changed)
+
+    def _changed(self, key: Any, old: V | None, new: V | None) -> None:
+        if old is not None:
+            self.dirty.update(dict.fromkeys(self._index.groups_of(key, old)))
+        if new is None:
+            return
+        for group in self._index.groups_of(key, new):
+            merged = self.values.get(group) if len(self._index.values.get(group, ())) > _FEW else None
+            if merged is None or not self._adds_nothing(merged, new):
+                self.dirty[group] = None
+
+    def run(self, key: K2) -> None:
+        group = self._index.values.get(key)
+        if group is None:
+            self._drop(key)
+            self.set(key, None)
+        else:
+            self.set(key, self._guarded(key, lambda _ctx, _key, each: self._merge(each), group, None))
 
 
 class _Members:

@@ -113,6 +113,7 @@ class GlobalName(Record, frozen=True):
     peers: bool = False  # a peer defines the name
     peers_steer: bool = False  # a peer has annotations that steer its calls
     is_alias: bool = False
+    scope: FederationScope = FederationScope.GLOBAL  # of the oldest definition
     headless: bool = False  # of the oldest definition
     affinity_seconds: int = 0  # of the oldest definition
     ip_family: IPFamilies = IPFamilies.AUTOMATIC  # ours, or else of the oldest definition that has one
@@ -152,11 +153,17 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
         peers=any(map(_PEER, definitions)),
         peers_steer=any(map(_STEERING, definitions)),
         is_alias=oldest.is_alias,
+        scope=oldest.scope,
         headless=oldest.headless,
         affinity_seconds=oldest.affinity_seconds,
         ip_family=_family(own, definitions),
         diagnostics=() if own is None else tuple(_conflicts(own, oldest, definitions)),
     )
+
+
+def adds_nothing(name: GlobalName, definition: Definition) -> bool:
+    """Return whether one more definition leaves *name* as it is, because it alone would give the same."""
+    return bool(definition.peer) and merge((definition,)) == msgspec.structs.replace(name, own=False)
 
 
 def conflicts_of(definitions: tuple[Definition, ...]) -> tuple[Diagnostic, ...]:

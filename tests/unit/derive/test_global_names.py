@@ -4,16 +4,20 @@ from itertools import permutations
 
 import msgspec
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from peerd.derive.incremental.engine import Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import (
     Definition,
+    adds_nothing,
     global_load_balancing,
     is_distribution,
     merge,
     target_port,
 )
-from peerd.model.address import LoadBalancing, Mode, Port, Scope, Service
+from peerd.model.address import IPFamilies, LoadBalancing, Mode, Port, Scope, Service
 from peerd.model.federation import FederatedPort, FederationScope
 from peerd.model.kube.meta import ObjectKey
 from tests.support.reported import Reported
@@ -106,3 +110,55 @@ def test_our_own_service_sets_the_target_port_before_the_exporter():
     assert target_port(FederatedPort(82, target=9090), local) == 9090
     assert target_port(exported, None) == 9090
     assert target_port(FederatedPort(80), None) == 80
+
+
+_DIFFERENCES = st.sampled_from(
+    [
+        {},
+        {"created": "2020-01-01T00:00:00Z"},
+        {"created": ""},
+        {"ports": (FederatedPort(80), FederatedPort(81, "other"))},
+        {"distribution": ""},
+        {"distribution": "Any", "created": "2021-01-01T00:00:00Z"},
+        {"scope": FederationScope.SEGMENT},
+        {"identities": ("other",)},
+        {"ip_family": IPFamilies.IPV6_ONLY},
+        {"headless": True, "created": "2022-01-01T00:00:00Z"},
+        {"peer": "", "identities": ()},
+        None,
+    ]
+)
+
+
+def apply(engine, *puts):
+    engine.submit(puts)
+    assert engine.work()
+    engine.commit()
+
+
+def many_peers():
+    engine = Engine()
+    table = engine.input("definitions")
+    index = engine.index("by name", table, lambda _key, each: [each.key])
+    names = engine.merge("names", index, merge, adds_nothing)
+    apply(engine, *((table, f"c{n}", peer(f"c{n}", identities=("id",))) for n in range(30)))
+    return engine, table, index, names
+
+
+@given(st.lists(st.lists(st.tuples(st.sampled_from(["a", "b", "c5", "x", "y"]), _DIFFERENCES), max_size=3)))
+def test_a_name_of_many_peers_is_always_the_merge_of_all_definitions(batches):
+    engine, table, index, names = many_peers()
+    for batch in batches:
+        made = (
+            (table, key, None if fields is None else peer(key, **{"identities": ("id",), **fields}))
+            for key, fields in batch
+        )
+        apply(engine, *made)
+        assert names.values[OWN.key] == merge(index.values[OWN.key])
+
+
+def test_one_more_peer_like_the_others_does_not_merge_all_definitions_again():
+    engine, table, _, _ = many_peers()
+    before = engine.runs
+    apply(engine, (table, "new", peer("new", identities=("id",), created="2020-01-01T00:00:00Z")))
+    assert engine.runs == before
