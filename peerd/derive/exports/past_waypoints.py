@@ -98,7 +98,7 @@ class PastWaypoints:
         self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
         self._our_hop = engine.derive("identity of our hop", hop, self._own_gateway)
         self._foreign = ForeignWaypoints(engine, names, exports)
-        self._subsets = OwnSubsetWays(given, exports)
+        self._subsets = OwnSubsetWays(engine, given, exports)
         guarded = engine.derive_many(
             "services with a way past",
             names.scoped,

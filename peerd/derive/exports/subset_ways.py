@@ -11,7 +11,7 @@ from peerd.derive.attachments.routes import TrafficObject, full_host
 from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.incremental.engine import Context
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.targets import WAYPOINT_CLASS
@@ -26,8 +26,10 @@ _SECTIONS = {AppProtocol.TCP: ("tcp",), AppProtocol.TLS: ("tcp", "tls"), AppProt
 class OwnSubsetWays:
     """Judges one exported service with a waypoint at a time."""
 
-    def __init__(self, given: GivenWorkloads, exports: Summaries) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads, exports: Summaries) -> None:
         self._given, self._exports, self._names = given, exports, given.global_services
+        # One Pod may belong to hundreds of services, and changes with each new one.
+        self._guarded_pods = engine.memo("whether a Pod has a service with policies", self._is_guarded)
 
     def skips_no_policy(self, ctx: Context, info: ServiceInfo, pods: Iterable[Workload]) -> bool:
         """Return whether no waypoint has a policy for these *pods* of a service.
@@ -42,9 +44,16 @@ class OwnSubsetWays:
         is_foreign = given.ownership.has_foreign_waypoint(ctx, info)
         if is_foreign or protections.policies.skipped_waypoints(ctx, info):
             return False
-        whole = (found for pod in pods for table in given.workloads if (found := ctx.get(table, pod.uid)))
-        services = sorted({info.key, *(entry.service for pod in whole for entry in pod.services)})
-        return not any((own := ctx.get(protections.table, key)) and own.digest for key in services)
+        is_guarded = self._has_policies(ctx, info.key)
+        return not is_guarded and not any(ctx.ask(self._guarded_pods, pod.uid) for pod in pods)
+
+    def _is_guarded(self, ctx: Context, uid: str) -> bool:
+        whole = filter(None, (ctx.get(table, uid) for table in self._given.workloads))
+        return any(self._has_policies(ctx, entry.service) for pod in whole for entry in pod.services)
+
+    def _has_policies(self, ctx: Context, key: str) -> bool:
+        own = ctx.get(self._names.protections.table, key)
+        return own is not None and bool(own.digest)
 
     def of(
         self, ctx: Context, scoped: ScopedService, export: FederatedService, *, may_pass: bool
