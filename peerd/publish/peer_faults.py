@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from peerd.limits import FAULT_REWRITES, STATUS_NAMES
 from peerd.model.federation import FederatedName
 from peerd.model.kube.meta import ObjectKey, StatusCondition
+from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import LOSSY, ClusterRoute, Effect, Reason, Route, effect_of
 from peerd.model.service_details import DETAILS, ServiceDetails
 from peerd.model.troubles import Loss
@@ -167,9 +168,14 @@ def _differ_by_fault(old: Mapping[str, Condition], new: Mapping[str, Condition])
     if old == new or old.keys() != new.keys() or ROUTED not in new:
         return False
     reasons = {kind: {old[kind].reason, new[kind].reason} for kind in new if old[kind] != new[kind]}
-    return (
-        (_shows_fault(old) or _shows_fault(new) or _named_faults(old) != _named_faults(new))
-        and reasons.keys() <= {ROUTED, DETAILS, FEDERATED, REACHABLE}
-        and len(reasons.get(FEDERATED, ())) <= 1
-        and NO_WAY in reasons.get(REACHABLE, {NO_WAY})
-    )
+    if not reasons.keys() <= {ROUTED, DETAILS, FEDERATED, REACHABLE} or len(reasons.get(FEDERATED, ())) > 1:
+        return False
+    if _shows_waypoint_down(old) != _shows_waypoint_down(new):
+        return True
+    has_fault = _shows_fault(old) or _shows_fault(new) or _named_faults(old) != _named_faults(new)
+    return has_fault and NO_WAY in reasons.get(REACHABLE, {NO_WAY})
+
+
+def _shows_waypoint_down(status: Mapping[str, Condition]) -> bool:
+    """Return whether our waypoint has no ready Pod. It often serves all Services, and may only be busy."""
+    return REACHABLE in status and f" {ReachProblem.WaypointDown.code}]" in status[REACHABLE].message

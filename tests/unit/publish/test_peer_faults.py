@@ -7,10 +7,11 @@ from msgspec.structs import replace
 
 from peerd.limits import FAULT_REWRITES, PROMPT_STATUSES
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import ClusterRoute, Reason, Route
 from peerd.publish.conditions import DATA_PLANE, PROBLEM
 from peerd.publish.gateway_conditions import Path, PathFacts
-from peerd.publish.service_conditions import ROUTED
+from peerd.publish.service_conditions import REACHABLE, ROUTED
 from tests.support.rigs.addon import BY_RULE, Addon
 from tests.support.rigs.clusters import service
 from tests.support.rigs.routing import FAILING, GOOD, RECOVERING, pods
@@ -114,6 +115,23 @@ async def test_a_replica_that_starts_during_the_fault_waits_too():
     assert not rig.api.writes
     await rig.work(50)
     assert routed(rig, 101) == {"True, Moved": 101}
+
+
+@pytest.mark.parametrize(("count", "writes"), [(100, 100), (PROMPT_STATUSES.value + 1, 0)])
+async def test_only_up_to_100_services_follow_a_waypoint_that_is_briefly_unready(count, writes):
+    rig = await started(count)
+    name = replace(NAME, clusters=("west",), others=1, here=False, called=("west",))
+    for number in range(count):
+        down = ReachProblem.WaypointDown(f"Service/shop/s{number}", "metadata.labels", "shop/waypoint")
+        rig.statuses.update_names(
+            [(f"s{number}", replace(name, service=f"shop/s{number}", obstacles=(down,)))]
+        )
+    await rig.work(60)
+    assert len(rig.api.writes) == writes
+    await rig.work(120)
+    assert {rig.conditions("services", "shop", f"s{n}")[REACHABLE] for n in range(count)} == {
+        "False, Waypoint"
+    }
 
 
 async def test_a_problem_of_the_service_itself_does_not_wait_for_the_fault():
