@@ -151,7 +151,7 @@ game-day:  ## random faults under calls in three joined clusters: JOIN=a,b,c NEW
 	PEERD_TEST_MINUTES=$(or $(MINUTES),30) PEERD_TEST_SEED=$$SEED PEERD_TEST_HOP=$(HOP) PEERD_TEST_PROBES=$(PROBES) \
 		$(MAKE) --no-print-directory test-real ONLY=test_a_game_day
 
-# These tests mostly compute, so one process runs them. The other tests start programs and wait for them.
+# These tests mostly compute, so two processes run them. The other tests start programs and wait for them.
 ALONE := tests/unit tests/simulation tests/promises tests/fuzz
 CLUSTERS := $(addprefix --ignore=,$(ALONE) $(GUIDES))
 
@@ -163,7 +163,7 @@ test-clusters: $(STAMP)  ## the tests that start programs
 	$(BIN)/pytest $(CLUSTERS) -n $(WORKERS) --dist loadfile --no-loadscope-reorder --durations=20
 
 test-alone: $(STAMP)  ## the tests that mostly compute
-	$(BIN)/pytest $(ALONE)
+	$(BIN)/pytest $(ALONE) -n 2 --dist loadfile --durations=10
 
 unit: test-clusters test-alone
 

@@ -159,16 +159,16 @@ def strings():
     return "\n".join((ROOT / name).read_text("utf-8") for name in files)
 
 
-@pytest.mark.parametrize("name", promised("labels_and_annotations"))
-def test_labels_and_annotations_are_still_read_or_written(name, strings):
-    assert re.search(rf"{re.escape(name)}\b", strings)
+def test_labels_and_annotations_are_still_read_or_written(strings):
+    names = promised("labels_and_annotations")
+    assert [name for name in names if not re.search(rf"{re.escape(name)}\b", strings)] == []
 
 
-@pytest.mark.parametrize("name", promised("conditions_and_reasons"))
-def test_conditions_reasons_and_events_keep_their_names(name, strings):
-    assert re.search(rf"\b{re.escape(name.rpartition('/')[2])}\b", strings)
+def test_conditions_reasons_and_events_keep_their_names(strings):
+    names = (name.rpartition("/")[2] for name in promised("conditions_and_reasons"))
+    assert [name for name in names if not re.search(rf"\b{re.escape(name)}\b", strings)] == []
 
 
-@pytest.mark.parametrize("name", promised("log_events") + promised("variables") + promised("other_names"))
-def test_documented_log_events_variables_and_figures_keep_their_names(name, strings):
-    assert f'"{name}"' in strings
+def test_documented_log_events_variables_and_figures_keep_their_names(strings):
+    names = promised("log_events") + promised("variables") + promised("other_names")
+    assert [name for name in names if f'"{name}"' not in strings] == []

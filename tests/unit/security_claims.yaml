@@ -498,7 +498,7 @@ rbac-tokens: it follows from the statement about the tokens of machines
 rbac-upgrade:
   - tests/integration/test_charts.py::test_peerd_may_create_no_secret_once_there_is_a_ca
 limits:
-  - tests/unit/test_limits.py::test_limit_is_used_and_tested
+  - tests/unit/test_limits.py::test_each_limit_is_used_and_tested
 authenticate-first:
   - tests/unit/xds/test_ads.py::test_an_unauthorized_caller_takes_no_place_from_others
   - tests/unit/identity/test_certificate_service.py::test_an_unauthenticated_caller_takes_no_place_in_the_queue

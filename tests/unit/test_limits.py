@@ -11,19 +11,18 @@ ROOT = Path(__file__).parents[2]
 NAMES = [name for name, value in vars(limits).items() if isinstance(value, limits.Limit)]
 
 
-def constants(folder):
-    for path in (ROOT / folder).rglob("*.py"):
-        if path != Path(limits.__file__):
-            yield from re.findall(r"\b[A-Z][A-Z_0-9]+\b", path.read_text("utf-8"))
+def used_in(folder):
+    """Return the names that code reads. Comments and imports do not count."""
+    texts = (
+        path.read_text("utf-8") for path in (ROOT / folder).rglob("*.py") if path != Path(limits.__file__)
+    )
+    code = (re.sub(r"(?m)#.*|^from \S+ import (?:\([^)]*\)|.*)", "", text) for text in texts)
+    return {name for text in code for name in re.findall(r"\b[A-Z][A-Z_0-9]+\b", text)}
 
 
-CODE, TESTS = set(constants("peerd")), set(constants("tests"))
-
-
-@pytest.mark.parametrize("name", NAMES)
-def test_limit_is_used_and_tested(name):
-    assert name in CODE
-    assert name in TESTS
+@pytest.mark.parametrize("folder", ["peerd", "tests"])
+def test_each_limit_is_used_and_tested(folder):
+    assert set(NAMES) - used_in(folder) == set()
 
 
 def test_each_limit_is_in_one_of_the_two_lists():

@@ -6,7 +6,6 @@ from collections import Counter
 from functools import cache
 from pathlib import Path
 
-import pytest
 import yaml
 
 from peerd.identity.authentication import REFUSAL
@@ -24,25 +23,18 @@ BOTH = MODEL + PROMISES + WEAKNESSES
 ID = re.compile(r"<!-- ([a-z0-9-]+) -->")
 
 
-@pytest.mark.parametrize("flag", sorted(set(re.findall(r"`--([a-z-]+)", BOTH))))
-def test_every_setting_it_names_exists(flag):
-    assert flag in {setting.name for setting in SETTINGS}
-
-
-@pytest.mark.parametrize("listener", [setting.name for setting in SETTINGS if setting.kind == "address"])
-def test_every_listener_is_in_the_threat_model(listener):
-    assert f"| `--{listener}`" in MODEL
-
-
-@pytest.mark.parametrize("role", Role, ids=lambda role: role.name)
-def test_every_role_of_the_table_is_described(role):
-    assert f"*{role.name.lower()}*" in MODEL
-
-
-@pytest.mark.parametrize("path", sorted(set(re.findall(r"`((?:tests|peerd)/[\w/.]+)`", BOTH))))
-def test_every_file_it_points_at_exists(path):
+def test_every_setting_and_file_that_it_names_exists():
     """The build of the site checks the links."""
-    assert (ROOT / path).exists()
+    assert set(re.findall(r"`--([a-z-]+)", BOTH)) <= {setting.name for setting in SETTINGS}
+    assert [
+        path for path in re.findall(r"`((?:tests|peerd)/[\w/.]+)`", BOTH) if not (ROOT / path).exists()
+    ] == []
+
+
+def test_every_listener_and_role_is_in_the_threat_model():
+    listeners = [f"| `--{setting.name}`" for setting in SETTINGS if setting.kind == "address"]
+    roles = [f"*{role.name.lower()}*" for role in Role]
+    assert [text for text in (*listeners, *roles) if text not in MODEL] == []
 
 
 def test_the_text_of_a_refusal_and_the_annotation_are_the_real_ones():
@@ -94,10 +86,9 @@ def _tests_of(path):
     return frozenset(node.name for node in tree.body if isinstance(node, functions))
 
 
-@pytest.mark.parametrize("name", sorted(TESTS))
-def test_every_test_that_a_statement_names_exists(name):
-    path, _, function = name.partition("::")
-    assert function in _tests_of(path)
+def test_every_test_that_a_statement_names_exists():
+    named = (name.split("::") for name in sorted(TESTS))
+    assert [(path, function) for path, function in named if function not in _tests_of(path)] == []
 
 
 def test_each_advisory_of_istio_has_a_test_or_a_reason():
