@@ -5,8 +5,8 @@ from peerd.limits import HEALTH_REASONS, RETURNING_NAMES
 from peerd.model.work_budget import Work, WorkBudget
 
 _ASK_SECONDS = 0.25
-# istiod pushes once for each turn. On a busy node, the proxies need seconds to catch up with their calls after
-# that. If the next turn comes sooner, they fall behind until all calls fail.
+# istiod pushes once for each turn. On a busy node, proxies need seconds to catch up with their calls after
+# that. With a turn every two seconds, they fell behind until all calls failed.
 _RETURN_TURN_SECONDS = 8.0
 
 
