@@ -5,9 +5,6 @@ from peerd.limits import HEALTH_REASONS, RETURNING_NAMES
 from peerd.model.work_budget import Work, WorkBudget
 
 _ASK_SECONDS = 0.25
-# istiod pushes once for each turn. On a busy node, proxies need seconds to catch up with their calls after
-# that. With a turn every two seconds, they fell behind until all calls failed.
-_RETURN_TURN_SECONDS = 8.0
 
 
 class PacedHealth:
@@ -16,7 +13,7 @@ class PacedHealth:
     def __init__(self, waiting: WaitingHealth, budget: WorkBudget) -> None:
         self._waiting, self._budget = waiting, budget
         self._work = {
-            Urgency.MOVE: Work(RETURNING_NAMES, turn_seconds=_RETURN_TURN_SECONDS),
+            Urgency.MOVE: Work(RETURNING_NAMES),
             Urgency.NO_MOVE: Work(HEALTH_REASONS, may_end_by_itself=True),
         }
 

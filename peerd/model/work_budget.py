@@ -15,8 +15,8 @@ from peerd.limits import SLOW_PROBES_S, Limit, hit
 
 BURST_SECONDS = 5.0
 """Work that needs no more than this time of the budget is done at once. More waits this long at first."""
-_TURN_SECONDS = 2.0
-_LONGEST_SECONDS = 120  # for thousands of Services, the turns are larger
+_TURN_SECONDS = 2.0  # istiod pushes once for each turn, so few large turns cost less than many small ones
+_MOST_TURNS = 60  # for thousands of Services, the turns are larger
 
 
 @dataclass(slots=True)
@@ -47,9 +47,9 @@ class WorkBudget:
         waiting.most = max(waiting.most, wanted)
         if now < waiting.next_turn or self._holds_back(work, waiting, now):
             return 0
-        waiting.next_turn = now + work.turn_seconds
+        waiting.next_turn = now + _TURN_SECONDS
         working = sum(now - other.next_turn < _TURN_SECONDS for other in self._waiting.values())
-        granted = min(wanted, ceil(max(rate / working, waiting.most / _LONGEST_SECONDS) * work.turn_seconds))
+        granted = min(wanted, ceil(max(rate * _TURN_SECONDS / working, waiting.most / _MOST_TURNS)))
         if granted == wanted:
             del self._waiting[work]
         self.spend(work, granted, now)
@@ -80,4 +80,3 @@ class Work:
 
     limit: Limit
     may_end_by_itself: bool = False
-    turn_seconds: float = _TURN_SECONDS
