@@ -166,7 +166,7 @@ def test_labels_and_annotations_are_still_read_or_written(strings):
 
 def test_conditions_reasons_and_events_keep_their_names(strings):
     names = (name.rpartition("/")[2] for name in promised("conditions_and_reasons"))
-    assert [name for name in names if not re.search(rf"\b{re.escape(name)}\b", strings)] == []
+    assert set(names) - set(re.findall(r"\w+", strings)) == set()
 
 
 def test_documented_log_events_variables_and_figures_keep_their_names(strings):

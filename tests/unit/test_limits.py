@@ -16,7 +16,7 @@ def used_in(folder):
     texts = (
         path.read_text("utf-8") for path in (ROOT / folder).rglob("*.py") if path != Path(limits.__file__)
     )
-    code = (re.sub(r"(?m)#.*|^from \S+ import (?:\([^)]*\)|.*)", "", text) for text in texts)
+    code = (re.sub(r"(?m)(?:^|\s)# .*|^from \S+ import (?:\([^)]*\)|.*)", "", text) for text in texts)
     return {name for text in code for name in re.findall(r"\b[A-Z][A-Z_0-9]+\b", text)}
 
 
