@@ -22,7 +22,7 @@ class Total(NamedTuple):
 
 
 _NOTHING = Total(0, 0)
-_FEW = 16  # members of a group
+_FEW = 16  # a group with no more members than this is always merged again
 
 
 class Input(Collection[K, V]):
@@ -43,9 +43,12 @@ class Derived(Tracked[K, V2], Generic[K, V, V2]):
         super().__init__(engine, name)
         self._source = source
         self._function = function
-        source.follow(self)
+        self._follow_source()
         for table in joined:
             table.follow(self, among=source)
+
+    def _follow_source(self) -> None:
+        self._source.follow(self)
 
     def redo(self) -> None:
         self.dirty.update(dict.fromkeys(self._source.values))
@@ -259,7 +262,7 @@ class PartialIndex(Index[K2, V]):
         super().run(key)
 
 
-class Merged(Tracked[K2, V2], Generic[K2, V, V2]):
+class Merged(Derived[K2, tuple[V, ...], V2], Generic[K2, V, V2]):
     """`merge(group)` for each group of an index.
 
     A large group is not merged again for a new member if `adds_nothing(merged record, member)` is true.
@@ -274,9 +277,12 @@ class Merged(Tracked[K2, V2], Generic[K2, V, V2]):
         merge: Callable[[tuple[V, ...]], V2],
         adds_nothing: Callable[[V2, V], bool],
     ) -> None:
-        super().__init__(engine, name)
-        self._index, self._merge, self._adds_nothing = index, merge, adds_nothing
-        for source in index.sources:
+        self._index, self._adds_nothing = index, adds_nothing
+        super().__init__(engine, name, index, lambda _ctx, _key, group: merge(group), ())
+
+    def _follow_source(self) -> None:
+        """Follow the members, because the index does not say which one has changed."""
+        for source in self._index.sources:
             source.listen(self._changed)
 
     def _changed(self, key: Any, old: V | None, new: V | None) -> None:
@@ -288,14 +294,6 @@ class Merged(Tracked[K2, V2], Generic[K2, V, V2]):
             merged = self.values.get(group) if len(self._index.values.get(group, ())) > _FEW else None
             if merged is None or not self._adds_nothing(merged, new):
                 self.dirty[group] = None
-
-    def run(self, key: K2) -> None:
-        group = self._index.values.get(key)
-        if group is None:
-            self._drop(key)
-            self.set(key, None)
-        else:
-            self.set(key, self._guarded(key, lambda _ctx, _key, each: self._merge(each), group, None))
 
 
 class _Members:
@@ -373,7 +371,7 @@ class View(Collection[K, V]):
 
 
 Concerned = Callable[[Any, Any], Callable[[Any], bool] | None]
-"""From a record's old and new value to a test for the keys of the readers that must run; None if all must."""
+"""Gets a record's old and new value. Returns a test of whether a reader must run, or None if all must."""
 
 
 class Gradual(View[K, V]):
