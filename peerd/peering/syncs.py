@@ -1,4 +1,4 @@
-"""Paces the links that connect and import much at the same time, as after a start (decision D54)."""
+"""Limits how many links connect and import at the same time, as after a start (decision D54)."""
 
 import asyncio
 from bisect import bisect_left
@@ -11,7 +11,8 @@ from peerd.limits import PEER_DIALS, PEER_SYNCS, hit
 from peerd.peering.core.importer import IMPORT_BATCH
 from peerd.peering.core.subscription import Put
 
-_SHORTEST_TURN, _LONGEST_TURN = 0.015, 0.25  # seconds; large imports must not keep a peer from returning
+_SHORTEST_TURN = 0.015  # seconds between two dials
+_LONGEST_TURN = 0.25  # after these seconds, the next link dials even if imports are waiting
 _NAME = attrgetter("name")
 
 

@@ -507,7 +507,7 @@ def _only_probes_differ(old: Source, new: Source) -> bool:
 
 
 def _concerned(old: Source, new: Source) -> Callable[[ImportKey], bool] | None:
-    """Let a verdict on some services leave the peer's other imports alone."""
+    """If only the health of some services has changed, return a test that selects their imports."""
     if new != msgspec.structs.replace(old, service_health=new.service_health):
         return None
     return lambda key: old.service_health.get(key[1]) != new.service_health.get(key[1])

@@ -162,7 +162,7 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
 
 
 def adds_nothing(name: GlobalName, definition: Definition) -> bool:
-    """Return whether one more definition leaves *name* as it is, because it alone would give the same."""
+    """Return whether a peer defines *name* exactly as it already is, so that merging would change nothing."""
     return bool(definition.peer) and merge((definition,)) == msgspec.structs.replace(name, own=False)
 
 
