@@ -159,7 +159,7 @@ HEALTH_REASONS = Limit("health_reasons", 20, "Services/s",
     "The Services show the new health in turns, after a minute. The link shows it at once.",
     "Counts changes of health that move no call, as when all peers fail together.")
 RENEWED_NAMES = Limit("renewed_names", 20, "names/s",
-    "Envoys renew their connections in turns, and so long they may keep dead ones.",
+    "Envoys reconnect in turns, and may keep dead connections until then.",
     "Each new connection costs two TLS handshakes. A gateway or Pod that stops does not wait.")
 STATUS_REWRITES = Limit("status_rewrites", 20, "Services/s",
     "The statuses take turns.",
@@ -168,7 +168,7 @@ FAULT_REWRITES = Limit("fault_rewrites", 5, "Services/s",
     "The statuses take turns. Services without any path come first.",
     "Applies above `prompt_statuses`, when a fault has lasted, or has been over, for two minutes.")
 SLOW_PROBES_S = Limit("slow_probes_seconds", 60, "s",
-    "Returns, renewals and statuses go on, although a gateway still answers late.",
+    "Returns, reconnects and statuses go on, although a gateway still answers late.",
     "If they need more than 5 s of their budget, they wait while probes are slow, because CPU time is short.")
 PROMPT_STATUSES = Limit("prompt_statuses", 100, "Services",
     "The status of a Service follows only a fault that lasts for two minutes. The link shows it at once.",
@@ -218,11 +218,11 @@ MEASURED_PATHS = Limit("measured_paths", 8, "addresses/s",
     "The loss of each address is measured less often, so calls leave a lossy one later.",
     "A measurement opens eight TCP connections. Addresses that lose packets have a second such budget.")
 CONNECTION_RENEWALS = Limit("connection_renewals", 5, "renewals",
-    "The next renewal waits for up to two minutes, and so long Envoys may keep dead connections.",
+    "The next reconnect waits for up to two minutes, and Envoys may keep dead connections until then.",
     "Counts over ten minutes: the silences of each peer, and the replicas of our gateway that turn unready.")
 STORED_RENEWALS_BYTES = Limit("stored_renewals_bytes", 64 * _KIB, "bytes",
-    "Envoys renew their connections a second time, a minute later.",
-    "Replicas share in an annotation which names were renewed. Each takes about 6 bytes there.")
+    "Envoys reconnect a second time, a minute later.",
+    "Replicas list the reconnected names in an annotation. Each takes about 6 bytes there.")
 PROBED_PEERS = Limit("probed_peers", 5, "peers/s",
     "Calls leave a cluster later if its gateway answers and its workloads do not.",
     "Up to 20 peers are asked every 4 s whether any workload answers.")

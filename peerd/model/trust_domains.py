@@ -165,5 +165,5 @@ def _other_ca(signed: Party, other: Party) -> Refusal:
         f"peerd does not sign the certificates of {signed.cluster}, so it cannot make them fit the trust"
         f" domain and root of {other.cluster}"
     )
-    fix = "give both clusters one trust domain and one root, or let peerd sign in mode standalone or split"
+    fix = "give both clusters one trust domain and one root, or let peerd sign in mode standalone"
     return Refusal(Reason.OTHER_CA, text, fix)

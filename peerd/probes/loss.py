@@ -27,10 +27,8 @@ _RESTING_SECONDS = 30.0
 _LOSSY_SECONDS = 11.0
 _HINTED_SECONDS = 16.0  # after one hint: a slow check, or lost packets
 _SUSPECT_SECONDS = 4.0  # after two
-_PORT_SECONDS, _IN_PORT_SECONDS = (
-    31.0,
-    3,
-)  # so many measurements fit. The last needs lost packets as its cause
+_PORT_SECONDS = 31.0  # for which a NAT keeps the port of a closed connection
+_IN_PORT_SECONDS = 3  # measurements that fit into that time. Only lost packets may cause the last one
 _MANY_SLOW_CHECKS = 5  # between two measurements
 _CONNECTIONS = 8
 _WINDOW = 8  # measurements, for the figure that users see

@@ -183,9 +183,9 @@ class Obstacles:
             return problem(*_at_selector(scoped.info), names, scoped.info.object.namespace)
         fix = f"put a waypoint in front of the {scoped.info.source} ({keys.USE_WAYPOINT})"
         if self._lacks_istiod:
-            fix = f"run an istiod, with peerd in mode addon or split, and {fix}"
+            fix = f"run an istiod, with peerd in mode addon, and {fix}"
         elif not self._mode.waypoints_know_names:
-            fix = f"run peerd with --mode=addon or --mode=split and {fix}"
+            fix = f"run peerd with --mode=addon and {fix}"
         if why is Outsider.MACHINE and (self._mode.serves_ztunnels or self._mode.has_mirrors):
             fix = f"connect them with `peerd machine`, or {fix}"
         if why is not Outsider.SIDECAR:

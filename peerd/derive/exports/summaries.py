@@ -344,9 +344,9 @@ def waypoints_of(info: ServiceInfo) -> tuple[GatewayAddress, ...]:
 
 
 def _all_of(sets: Sequence[PortSet]) -> tuple[Capacity, ...]:
-    return (
-        sets[0].capacity if len(sets) == 1 else merge_capacities(to for each in sets for to in each.capacity)
-    )
+    if len(sets) == 1:
+        return sets[0].capacity
+    return merge_capacities(to for each in sets for to in each.capacity)
 
 
 def _in_network(capacities: Iterable[Capacity], network: str) -> tuple[Capacity, ...]:

@@ -157,10 +157,8 @@ class PortPlans:
         name = ctx.same(self._names.names)
         if name is None or not name.peers:
             return None
-        local, ordinary = (
-            self._serving(ctx, f"{name.namespace}/{name.name}", key),
-            ctx.get(self._hostnames, key),
-        )
+        local = self._serving(ctx, f"{name.namespace}/{name.name}", key)
+        ordinary = ctx.get(self._hostnames, key)
         ports = self._ports(ctx, name, ordinary or (local if self._is_addon else None))
         offers = [
             Offer(

@@ -94,15 +94,12 @@ class Urgencies:
 
     def _peer(self, imported: Import, key: str) -> _Peer | None:
         """Return None for a peer that gets no calls by the name *key*, whatever its health is."""
-        pods, (newest, may_follow) = (
-            count_healthy(imported.service.capacity),
-            self._names.accepted.newest(imported),
-        )
+        newest, may_follow = self._names.accepted.newest(imported)
         ranks = self._routing.ranks
         before, after = (rank_of(ranks.judged(self._ctx, to)) for to in (imported, newest))
         if before is None or after is None or imported.refusal or imported.is_closed(key):
             return None
-        pods = pods or count_healthy(imported.service.sidecars)
+        pods = count_healthy(imported.service.capacity) or count_healthy(imported.service.sidecars)
         return _Peer(pods, before, after, may_follow) if pods else None
 
 

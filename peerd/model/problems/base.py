@@ -7,7 +7,7 @@ from peerd.model.diagnostic import Diagnostic, Level
 
 Arguments = TypeVarTuple("Arguments")
 
-OR_RUN_ISTIOD = "; or run an istiod, with peerd in mode addon or split"
+OR_RUN_ISTIOD = "; or run an istiod, with peerd in mode addon"
 """The end of a fix for a cluster without an istiod, if its owner may want what only Envoys can do."""
 
 

@@ -22,7 +22,7 @@ class ReachProblem(Area):
     # From the worst to the mildest. No text has a count or names a Pod, so none changes in a rollout.
     WaypointByAddress = Error[str](
         "other clusters cannot reach it: waypoint {waypoint} accepts calls by address only",
-        "run peerd with --mode=addon or --mode=split, or remove the label",
+        "run peerd with --mode=addon, or remove the label",
         "Waypoint",
     )
     WaypointDown = Error[str](

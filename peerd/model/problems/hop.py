@@ -10,7 +10,7 @@ class HopProblem(Area):
 
     HopBesideIstiod = Error[()](
         "there is no local hop, because istiod serves the ztunnels and sends them straight to other clusters",
-        "run peerd with --mode=addon or --mode=split, or remove the annotation",
+        "run peerd with --mode=addon, or remove the annotation",
     )
     HopEnvoyTooOld = Error[int](
         "there is no local hop, because the gateway's Envoy is too old",

@@ -110,7 +110,7 @@ class IstiodProblem(Area):
     WaypointsNeedSplit = Warn[str](
         "calls do not reach the services of cluster {cluster} that have a waypoint: they need its"
         " east-west gateway, even within one network",
-        "run peerd with --mode=addon or --mode=split, because istiod uses no gateway within one network",
+        "run peerd with --mode=addon, because istiod uses no gateway within one network",
     )
     MirrorNotRead = Warn[str, str](
         "not every istiod follows the endpoints of cluster {cluster}: {cause}",

@@ -161,7 +161,7 @@ _TEXTS = {  # For each text field: its attribute in InstallFile (empty if it has
     "trafficCaptureMode": ("", _choice("a way to capture traffic", "Auto", "InitContainer")),
     "dataplaneMode": (
         "",
-        _choice("what peerd installs", "Ambient", fix="write {}; in mode split, sidecars work, too"),
+        _choice("what peerd installs", "Ambient", fix="write {}; in mode addon, sidecars work, too"),
     ),
     "distribution": (
         "",

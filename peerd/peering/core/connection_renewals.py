@@ -85,9 +85,8 @@ class RenewalCounts(Generic[_Key]):
             key: _Renewal(parts, parts, waits_since=now) for key in keys if key not in self._counts
         }
         for key in changed:  # our own evidence may come in a moment, and must not undo this
-            if (renewal := self._counts.get(key)) and renewal.parts == renewal.goal != self._stored_parts(
-                key
-            ):
+            renewal = self._counts.get(key)
+            if renewal and renewal.parts == renewal.goal != self._stored_parts(key):
                 renewal.waits_since = now
 
     def forget(self, key: _Key) -> None:

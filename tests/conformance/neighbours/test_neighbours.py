@@ -90,12 +90,10 @@ def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
     assert reached == {"plain.shop.mesh.internal"}
     assert all(not endpoints for hosts in recorded.values() for endpoints in hosts.values())
     fixes = {each.object: each.fix for each in modes["beside"][1].diagnostics.values()}
-    assert fixes["Service/shop/reviews"] == "run peerd with --mode=addon or --mode=split, or remove the label"
+    assert fixes["Service/shop/reviews"] == "run peerd with --mode=addon, or remove the label"
     assert fixes["Service/shop/bare"] == "label the namespace istio.io/dataplane-mode=ambient"
     assert fixes["Service/shop/side"] == fixes["Service/shop/old"]
-    assert fixes["Service/shop/old"].startswith(
-        "use ambient, or run peerd with --mode=addon or --mode=split and"
-    )
+    assert fixes["Service/shop/old"].startswith("use ambient, or run peerd with --mode=addon and")
 
 
 def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():

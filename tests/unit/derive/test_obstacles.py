@@ -161,7 +161,7 @@ def test_with_an_istiod_a_waypoint_is_advised():
 
 def test_beside_istiod_a_waypoint_alone_is_not_advised():
     cluster = east(REVIEWS, sidecar("a", "reviews", "10.5.0.1"), mode=RunMode.BESIDE)
-    assert "--mode=split and put a waypoint" in obstacles(cluster)[0].fix
+    assert "--mode=addon and put a waypoint" in obstacles(cluster)[0].fix
 
 
 @pytest.mark.provokes("OtherNetwork")
