@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test quick test-newest test-browser test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real smoke gate kind-up kind-down game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
+.PHONY: help install demo test quick test-newest test-browser test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real smoke gate gate-standalone kind-up kind-down game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -94,11 +94,11 @@ test-upgrade: $(STAMP) apiserver helm  ## upgrade and roll back under traffic: Z
 
 # The time limit includes the installation. A scenario that needs minutes does not hang, so it dumps no threads.
 SCENARIOS := tests/real
-test-real: $(STAMP)  ## scenarios in real clusters (tests/real/README.md): JOIN=a,b,c or CONTEXTS=a,b,c; ONLY=name picks some
+test-real: $(STAMP)  ## scenarios in real clusters (tests/real/README.md): JOIN=a,b,c or STANDALONE=a,b,c; ONLY=name picks some
 	PEERD_TEST_CONTEXTS=$(CONTEXTS) PEERD_TEST_IMAGE=$(IMAGE) PEERD_TEST_SYSTEM_NAMESPACE=$(SYSTEM_NAMESPACE) PEERD_TEST_NAMESPACE="$(TEST_NAMESPACE)" \
 		PEERD_TEST_ETCD_IMAGE=$(ETCD_IMAGE) PEERD_TEST_EMPTY=$(EMPTY) PEERD_TEST_HELMS=$(HELMS) PEERD_TEST_PLACES=$(PLACES) \
 		PEERD_TEST_ISTIOD=$(ISTIOD) PEERD_TEST_NEW_IMAGE=$(NEW_IMAGE) PEERD_TEST_OLD_IMAGE=$(OLD_IMAGE) PEERD_TEST_LAST_IMAGE=$(LAST_IMAGE) \
-		PEERD_TEST_JOIN=$(JOIN) PEERD_TEST_FLAT=$(FLAT) PEERD_TEST_NEXT_ISTIOD="$(NEXT_ISTIOD)" PEERD_TEST_ENTRIES_IMAGE=$(ENTRIES_IMAGE) \
+		PEERD_TEST_JOIN=$(JOIN) PEERD_TEST_STANDALONE=$(STANDALONE) PEERD_TEST_FLAT=$(FLAT) PEERD_TEST_NEXT_ISTIOD="$(NEXT_ISTIOD)" PEERD_TEST_ENTRIES_IMAGE=$(ENTRIES_IMAGE) \
 		PEERD_TEST_ARGO_ROLLOUTS=$(ARGO_ROLLOUTS) PEERD_TEST_FLAGGER=$(FLAGGER) PEERD_TEST_UNPLUG=$(UNPLUG) PEERD_TEST_FAULT_SECONDS=$(FAULT_SECONDS) \
 		PEERD_TEST_ARGO_CD=$(ARGO_CD) PEERD_TEST_STRICT=$(STRICT) PEERD_TEST_HOST_NAMES=$(HOST_NAMES) \
 		PEERD_TEST_MACHINES=$(MACHINES) PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) PEERD_TEST_SIDECAR=$(abspath $(SIDECAR)) \
@@ -118,18 +118,28 @@ else
 	$(MAKE) --no-print-directory test-real SCENARIOS=tests/real/joined/test_smoke.py
 endif
 
-# They share one installation. The upgrade makes it, so it comes first. The lost cluster is rebuilt, so it comes last.
-GATE := test_upgrade.py::test_from_the_last_release_and_back test_load.py test_applications.py test_no_harm.py test_denials.py \
+# Each part of the gate installs what it needs, so it can run alone. It takes at most 30 minutes.
+PARTS ?= standalone upgrade load policies faults game-day stress
+GATE_standalone := test_upgrade.py test_ports.py test_drain.py test_chosen_clusters.py \
+	test_lost_cluster.py::test_calls_leave_north_and_return[all-vanish] \
+	test_lost_control_plane.py::test_imports_outlive_the_pods_of_peerd \
+	test_rollouts.py::test_no_call_fails_during_a_rollout[direct] \
+	test_steering.py::test_a_service_moves_from_east_to_west_in_four_steps_without_a_failed_call \
+	test_trust_domains.py::test_all_clusters_call_each_other_and_a_policy_tells_them_apart
+GATE_upgrade := test_upgrade.py::test_from_the_last_release_and_back test_applications.py
+GATE_load := test_load.py \
+	test_weights.py::test_five_per_cent_leave_two_pods test_weights.py::test_a_quick_rollout_loses_no_more_calls_than_without_weights \
+	test_mixed_names.py::test_calls_follow_the_annotation test_mixed_names.py::test_policies_answer_as_before_from_each_cluster
+GATE_policies := test_no_harm.py test_denials.py \
 	test_rollouts.py::test_with_a_window_an_edit_costs_at_most_one_request_in_500 \
 	test_rollouts.py::test_without_a_window_the_cost_ends_with_its_cause \
 	test_releases.py::test_one_canary_step_in_west_moves_none_of_easts_requests \
 	test_other_teams.py::test_a_denied_caller_gets_no_answer_through_the_route_of_another_namespace \
-	test_subsets.py::TestBookinfo::test_a_version_that_only_west_runs_gets_its_requests_by_both_names \
-	test_weights.py::test_five_per_cent_leave_two_pods test_weights.py::test_a_quick_rollout_loses_no_more_calls_than_without_weights \
-	test_mixed_names.py::test_calls_follow_the_annotation test_mixed_names.py::test_policies_answer_as_before_from_each_cluster \
-	test_bad_networks.py::test_calls_work_again_after_a_firewall_forgets_its_connections \
-	test_bad_networks.py::test_calls_leave_a_lossy_path_once_and_return[20] \
-	test_emergency_stop.py game_day/test_game_day.py test_lost_cluster.py
+	test_subsets.py::TestBookinfo::test_a_version_that_only_west_runs_gets_its_requests_by_both_names
+GATE_faults := test_bad_networks.py::test_calls_work_again_after_a_firewall_forgets_its_connections \
+	test_bad_networks.py::test_calls_leave_a_lossy_path_once_and_return[20] test_emergency_stop.py test_lost_cluster.py
+GATE_game-day := game_day/test_game_day.py
+GATE_stress := test_stress.py
 # These repeat what another scenario of the gate shows.
 GATE_REPEATS := test_load.py::test_requests_spread_over_the_pods_of_a_peer[hop-global] \
 	test_load.py::test_outlier_detection_ejects_a_bad_cluster_but_not_for_one_pod[ingress] \
@@ -137,15 +147,22 @@ GATE_REPEATS := test_load.py::test_requests_spread_over_the_pods_of_a_peer[hop-g
 	test_mixed_names.py::test_calls_follow_the_annotation[Any]
 # Ten minutes are about five rounds. With this seed, they have 10 of the 20 kinds of events, among them lost packets and a forgetful firewall.
 GATE_SEED := 1296
-gate:  ## what a release must pass: on kind, or with JOIN=a,b,c NEW_IMAGE=… LAST_IMAGE=…
+gate:  ## what a release must pass: on kind, or with JOIN=a,b,c NEW_IMAGE=… LAST_IMAGE=…; PARTS=name picks some
 ifeq ($(JOIN),)
-	.ci/real $(ISTIO_VERSION) gate
+	PARTS="$(PARTS)" .ci/real $(ISTIO_VERSION) gate
 else
 	$(if $(LAST_IMAGE),,$(error LAST_IMAGE must name the image of the last release; see tests/real/README.md))
-	PEERD_TEST_MINUTES=10 PEERD_TEST_SEED=$${SEED:-$(GATE_SEED)} \
-		$(MAKE) --no-print-directory test-real FAULT_SECONDS=60 \
-		SCENARIOS="$(addprefix tests/real/joined/,$(GATE)) $(addprefix --deselect=tests/real/joined/,$(GATE_REPEATS))"
+	@$(MAKE) --no-print-directory --jobs=1 --keep-going $(addprefix gate-,$(PARTS))
 endif
+
+gate-standalone:
+	$(MAKE) --no-print-directory test-real STANDALONE=$(JOIN) SCENARIOS="$(addprefix tests/real/,$(GATE_standalone))"
+
+gate-%:
+	$(if $(GATE_$*),,$(error the gate has no part $*; tests/real/README.md lists them))
+	PEERD_TEST_MINUTES=10 PEERD_TEST_SEED=$${SEED:-$(GATE_SEED)} PEERD_TEST_WAYPOINTS=1 \
+		$(MAKE) --no-print-directory test-real FAULT_SECONDS=60 \
+		SCENARIOS="$(addprefix tests/real/joined/,$(GATE_$*)) $(addprefix --deselect=tests/real/joined/,$(GATE_REPEATS))"
 
 game-day:  ## random faults under calls in three joined clusters: JOIN=a,b,c NEW_IMAGE=…; SEED=n MINUTES=30 HOP=on PROBES=off
 	PEERD_TEST_MINUTES=$(or $(MINUTES),30) PEERD_TEST_SEED=$$SEED PEERD_TEST_HOP=$(HOP) PEERD_TEST_PROBES=$(PROBES) \

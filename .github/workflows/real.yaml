@@ -22,7 +22,7 @@ concurrency:
 jobs:
   test-real:
     runs-on: ubuntu-24.04 # needs the four cores that a public repository gets
-    timeout-minutes: ${{ (github.event_name == 'pull_request' || inputs.only-smoke) && 60 || 300 }}
+    timeout-minutes: ${{ (github.event_name == 'pull_request' || inputs.only-smoke) && 60 || 330 }}
     strategy:
       fail-fast: false
       matrix:

@@ -102,7 +102,7 @@ class Cluster:
     def id(self):
         return self._flag("--cluster-id=")
 
-    @cached_property
+    @property
     def mode(self):
         return self._flag("--mode=")
 

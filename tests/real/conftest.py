@@ -9,6 +9,7 @@ from tests.real import sample
 from tests.real.clusters import Cluster, at_once, offered
 from tests.real.empty import empty_clusters
 from tests.real.failure_report import CoreUse, report
+from tests.real.standalone import Installation
 
 
 class Mesh(NamedTuple):
@@ -20,6 +21,13 @@ class Mesh(NamedTuple):
 
 
 _CORES = pytest.StashKey[CoreUse]()
+_SETUPS = "CONTEXTS", "STANDALONE", "EMPTY", "ISTIOD", "JOIN"
+
+
+def _named(*setups):
+    """Return the contexts that these variables of make name."""
+    text = ",".join(os.environ.get(f"PEERD_TEST_{setup}", "") for setup in setups)
+    return list(dict.fromkeys(filter(None, text.split(","))))
 
 
 def pytest_configure(config):
@@ -32,9 +40,7 @@ def pytest_runtest_makereport(item):
     """Show a failure at once, because the end of the run may be an hour away. The report comes first."""
     result = yield
     if result.failed:
-        named = (os.environ.get(f"PEERD_TEST_{name}", "") for name in ("CONTEXTS", "EMPTY", "ISTIOD", "JOIN"))
-        contexts = dict.fromkeys(filter(None, ",".join(named).split(",")))
-        lines = report(item.config.stash[_CORES], map(Cluster, contexts), result.start)
+        lines = report(item.config.stash[_CORES], map(Cluster, _named(*_SETUPS)), result.start)
         print("", *lines, result.longreprtext, sep="\n", flush=True)
     return result
 
@@ -46,11 +52,22 @@ def empty():
 
 
 @pytest.fixture(scope="session")
-def mesh():
-    contexts = os.environ.get("PEERD_TEST_CONTEXTS", "").split(",")
-    if contexts == [""] and any(os.environ.get(f"PEERD_TEST_{name}") for name in ("EMPTY", "ISTIOD", "JOIN")):
-        pytest.skip("needs three clusters with peerd: CONTEXTS=east,west,north")
-    if not len(contexts) == len(set(filter(None, contexts))) == 3:
+def installation(tmp_path_factory):
+    """The standalone mesh that the tests have installed, or None if the user brings one."""
+    if not (contexts := _named("STANDALONE")):
+        return None
+    assert len(contexts) == 3, "STANDALONE must name three contexts"
+    installed = Installation(list(map(offered, contexts)), tmp_path_factory.mktemp("standalone") / "folder")
+    installed.prepare()
+    return installed
+
+
+@pytest.fixture(scope="session")
+def mesh(installation):
+    contexts = _named("STANDALONE" if installation else "CONTEXTS")
+    if not contexts and _named(*_SETUPS):
+        pytest.skip("needs three clusters with peerd: STANDALONE=east,west,north NEW_IMAGE=…")
+    if len(contexts) != 3:
         pytest.exit("name three contexts of kubectl: make test-real CONTEXTS=east,west,north", 2)
     east, west, north = clusters = Mesh(*map(offered, contexts))
     for other in (west, north):

@@ -48,10 +48,15 @@ def releases(cluster):
     return {each["name"]: each["namespace"] for each in listed if each["name"] in RELEASES}
 
 
-def wipe(cluster, crds):
+def is_standalone(cluster):
+    return "peerd" in releases(cluster) and cluster.mode == "standalone"
+
+
+def wipe(cluster, crds=None):
+    """Remove the mesh. With *crds*, only these definitions stay."""
     sample.remove(cluster)
     for name, namespace in releases(cluster).items():
         helm(cluster, "uninstall", name, "--namespace", namespace, "--no-hooks")
     cluster.kubectl("delete", "namespace", *NAMESPACES, "--ignore-not-found", "--timeout=5m")
-    if made := names(cluster, "crd") - crds:
+    if crds is not None and (made := names(cluster, "crd") - crds):
         cluster.kubectl("delete", "crd", *made)

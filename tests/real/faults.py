@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from tests.real import istio
-from tests.real.clusters import FOR_TESTS, NAMESPACE, SYSTEM, conditions, until
-from tests.real.pods import OUTSIDE_MESH, PLATFORM, named, pod_spec, running
+from tests.real.clusters import FOR_TESTS, NAMESPACE, SYSTEM, at_once, conditions, until
+from tests.real.pods import OUTSIDE_MESH, PLATFORM, Program, named, pod_spec, running
 
 VANISH = "--jump DROP"
 REFUSE = "--jump REJECT --reject-with tcp-reset"
@@ -235,14 +235,18 @@ def _on_node(cluster, program, node):
 
 
 @contextmanager
-def starved(cluster, pods, **orders):
-    """Limit the CPU time of *pods*, and stop them once a minute. programs/starve.py explains the *orders*."""
+def starved(plan):
+    """Limit the CPU time of Pods. *plan* lists cluster, Pod and the orders for programs/starve.py."""
     with ExitStack() as stack:
-        for pod in pods:
-            program = stack.enter_context(_on_node(cluster, "starve", pod["spec"]["nodeName"]))
+        nodes = (_on_node(cluster, "starve", pod["spec"]["nodeName"]) for cluster, pod, _ in plan)
+        programs = list(map(stack.enter_context, nodes))
+        began = time.monotonic()
+        for program, (_, pod, orders) in zip(programs, plan, strict=True):
             program.order(900, uid=pod["metadata"]["uid"], **orders)
-            program.first_line()
-        yield
+        fault = Fault(began, max(each.our_time(each.first_line()["now"]) for each in programs))
+        yield fault
+        at_once(Program.end, programs)  # each would otherwise wait until the Pod before it has ended
+        fault.repaired = time.monotonic()
 
 
 def peerd_stopped(cluster, seconds=420):

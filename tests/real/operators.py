@@ -16,6 +16,10 @@ from tests.support.rigs.documented import ROOT, commands, run_in_bash
 ROLES = ("east", "west", "north")
 NAMES = ROLES[:2]
 NEW_IMAGE = os.environ.get("PEERD_TEST_NEW_IMAGE", "")
+LAST, LAST_IMAGE = "07be867e", os.environ.get("PEERD_TEST_LAST_IMAGE", "")
+"""The last release."""
+SMALL_PEERD = {"requests": {"cpu": "100m", "memory": "192Mi"}, "limits": {"memory": "768Mi"}}
+"""The chart's size `small` with a lower CPU request, so that all Pods fit on a node with two CPUs."""
 _PLACES = os.environ.get("PEERD_TEST_PLACES", "")
 _GIVEN = yaml.safe_load(Path(_PLACES).read_text()) if _PLACES else None
 PLACES = yaml.safe_dump({"version": "1.30.3"} | (_GIVEN or {}))
@@ -59,6 +63,10 @@ class Operator:
         """Run the peerd of these tests, also if their virtual environment belongs to another work tree."""
         (self.folder / "venv").symlink_to(sys.prefix)
         self._environment["PYTHONPATH"] = str(ROOT)
+
+    def unpack(self, commit, folder):
+        """Put the command and the charts of an earlier release into *folder*."""
+        self.run(f"git -C '{ROOT}' archive {commit} peerd manifests | tar -x -C '{folder}'")
 
     def run(self, text, code=0):
         """Run shell commands until one fails. Return their output."""

@@ -102,6 +102,8 @@ class Program:
 
     def end(self):
         """Tell the program to end, and wait for its last line."""
+        if self._kubectl.returncode is not None:
+            return
         # Closing is not enough: kubectl does not pass that on after a minute without input.
         with suppress(BrokenPipeError), self._kubectl.stdin as orders:
             print("end", file=orders)

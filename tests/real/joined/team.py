@@ -9,10 +9,10 @@ from tempfile import mkdtemp
 
 from tests.real import faults, istio, sample
 from tests.real.clusters import SYSTEM, at_once, until
-from tests.real.empty import helm, releases
+from tests.real.empty import helm, is_standalone, releases, wipe
 from tests.real.joined import host_names
 from tests.real.joined.streams import CALLER, Stream, contexts, in_all_ways
-from tests.real.operators import NEW_IMAGE, ROLES, Operator
+from tests.real.operators import NEW_IMAGE, ROLES, SMALL_PEERD, Operator
 from tests.real.pods import cpu, pod_spec
 from tests.real.with_istiod import shop
 from tests.support.rigs.documented import commands
@@ -29,10 +29,8 @@ _ENVOY = {"name": "envoy", "resources": cpu("250m")}
 """The default, also for the older releases that requested less."""
 _DEPLOYMENT = {"replicas": 1, "containers": [_ENVOY]}
 _GATEWAY = {"sidecars": True, "deployment": _DEPLOYMENT, "service": host_names.SERVICE_VALUES}
-_PEERD = {"requests": {"cpu": "100m", "memory": "192Mi"}, "limits": {"memory": "768Mi"}}
-"""The chart's size `small` with a lower CPU request, so that all Pods fit on a node with two CPUs."""
 _DEFAULT_CPU = "250m"
-_VALUES = {"peerd": {"resources": _PEERD}, "peering": {"eastwest": _GATEWAY}}
+_VALUES = {"peerd": {"resources": SMALL_PEERD}, "peering": {"eastwest": _GATEWAY}}
 
 
 class Team:
@@ -51,6 +49,7 @@ class Team:
 
         Each cluster has a root of its own, so that the others can stop trusting it.
         """
+        at_once(wipe, filter(is_standalone, self.clusters))
         bare = [cluster for cluster in self.clusters if "ztunnel" not in releases(cluster)]
         at_once(self.install_istio, bare)
         if self.is_flat:
@@ -148,7 +147,7 @@ class Team:
         return {tree and tree["spec"]["template"]["spec"]["containers"][0]["image"] for tree in trees}
 
     def configure(self, global_names="asked", replicas=2, probes="on", *, default_cpu=False):
-        request = _DEFAULT_CPU if default_cpu else _PEERD["requests"]["cpu"]
+        request = _DEFAULT_CPU if default_cpu else SMALL_PEERD["requests"]["cpu"]
 
         def change(cluster):
             settings = f"settings.global-names={global_names},settings.probe-failover={probes}"

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from tests.real.clusters import GATEWAYS, SYSTEM, at_once
-from tests.real.empty import names, wipe
+from tests.real.empty import wipe
 from tests.real.joined.later import HBONE, PEERS, address_of, admits, ca_of, ten_and_ten
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import SERVERS
@@ -28,7 +28,7 @@ def _kill(cluster):
 
 def _rebuild(team):
     """Give north a new Istio, with a root of its own."""
-    wipe(team.north, names(team.north, "crd"))
+    wipe(team.north)
     team.install_istio(team.north)
     team.open_shop(team.north)
 

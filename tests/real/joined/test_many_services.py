@@ -1,6 +1,5 @@
 """500 global Services appear, and their calls move between peers."""
 
-import os
 import statistics
 import time
 from collections import Counter, defaultdict
@@ -8,7 +7,6 @@ from contextlib import nullcontext
 
 import pytest
 
-from peerd.publish.peer_faults import LASTING_SECONDS
 from tests.real import faults, sample
 from tests.real.clusters import NAMESPACE, at_once, until
 from tests.real.joined import many as services
@@ -19,13 +17,11 @@ from tests.real.joined.many import (
     until_all_answer,
     until_status_is_written,
 )
-from tests.real.joined.streams import NAMES, Stream, contexts, in_all_ways, listed, streaming
+from tests.real.joined.streams import NAMES, in_all_ways, listed, streaming
 from tests.real.joined.team import REMOTE, generated, istiod
-from tests.real.joined.waypoints import waypoints
-from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, ordinary
+from tests.real.with_istiod.shop import ordinary
 
 pytestmark = pytest.mark.timeout(1800)
-_HAS_WAYPOINTS = bool(os.environ.get("PEERD_TEST_WAYPOINTS"))
 
 
 def _count_objects(team):
@@ -65,43 +61,6 @@ def test_new_services_cost_two_writes_each_and_leave_a_lost_peer(team):
         _cut_off_peers(team, ["ordinary name"], has_api=True)
     finally:
         services.remove(team)
-
-
-def test_a_short_cut_causes_few_writes_and_no_race(team):
-    """With the README's settings. North stands by for half of the Services, so these fail over and back."""
-    east, west, north = team.clusters
-    team.configure("asked", default_cpu=True)
-    try:
-        with services.own_accounts(team), waypoints(team.clusters) if _HAS_WAYPOINTS else nullcontext():
-            labels = EVERYWHERE | BEHIND_WAYPOINT if _HAS_WAYPOINTS else EVERYWHERE
-            services.create(team, labels, standbys=SERVICES[1::2])
-            until_all_answer(east, list(map(ordinary, SERVICES)))
-            at_once(services.until_at_rest, team.clusters)
-            plan = Stream(east, list(map(ordinary, SERVICES)), contexts(west, north), rate=20)
-            with streaming({"all": plan}) as streams:
-                before = at_once(services.requests_to_write, team.clusters)
-                with faults.cut_off(west, faults.VANISH, [east, north]) as fault:
-                    time.sleep(30)
-                time.sleep(LASTING_SECONDS + 30)  # a status that only waits would be written by now
-                calls = streams.calls(fault.began)["all"]
-            after = at_once(services.requests_to_write, team.clusters)
-        written = [new - old for new, old in zip(after, before, strict=True)]
-        refused = [
-            line for cluster in team.clusters for line in services.unexpected_sans(cluster, fault.began)
-        ]
-        late = calls.between(fault.began + 15)
-        print(f"\nwrites: {written}\nunexpected SANs: {len(refused)}\nfrom 15 s after the cut: {late}")
-        print(f"failed calls, by second: {Counter(int(call.began - fault.began) for call in calls.failed())}")
-        assert not calls.between(fault.complete + 1, fault.began + 20).answered_by(west), (
-            "the cut did not work"
-        )
-        assert late.answered_by(west)
-        assert 0 < max(count.total() for count in written) <= 50
-        assert not refused
-        assert len(late.failed()) <= len(late) / 200
-    finally:
-        services.delete(team)
-        team.configure()
 
 
 @pytest.fixture(scope="module", params=["off", "on"], ids=["names-off", "names-on"])

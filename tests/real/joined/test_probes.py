@@ -78,9 +78,12 @@ def test_a_starved_peerd_drops_no_peer_and_is_dropped_by_none(many):
     with streaming(plans) as streams, ExitStack() as stack:
         began = time.monotonic()
         with streams.step("a tenth of a core, and stops of 6 s"):
-            for number, cluster in enumerate(many.clusters):
-                pods = cluster.pods(cluster.peerd())
-                stack.enter_context(faults.starved(cluster, pods, cores=0.1, stop=6, first=5 + 15 * number))
+            plan = [
+                (cluster, pod, {"cores": 0.1, "stop": 6, "first": 5 + 15 * number})
+                for number, cluster in enumerate(many.clusters)
+                for pod in cluster.pods(cluster.peerd())
+            ]
+            stack.enter_context(faults.starved(plan))
             time.sleep(600)
         for cluster in many.clusters:
             assert not failed_probes(cluster, began)

@@ -12,22 +12,21 @@ from tests.real.empty import helm
 from tests.real.joined.later import expect_new_service
 from tests.real.joined.streams import DENIED, Stream, contexts, streaming
 from tests.real.joined.subsets import VERSIONED, expect_v1_of, routed_to_v1
-from tests.real.joined.team import REMOTE, ROOT, SERVERS, generated, istiod
+from tests.real.joined.team import REMOTE, SERVERS, generated, istiod
 from tests.real.joined.waypoints import applied_in, guarded, waypoints
-from tests.real.operators import NEW_IMAGE, ROLES
+from tests.real.operators import LAST, LAST_IMAGE, NEW_IMAGE, ROLES
 from tests.real.with_istiod import shop
 from tests.support.rigs.documented import commands
 
 PAGE = "docs/platform/upgrade.md"
 JOIN = f"peerd join --contexts {','.join(ROLES)}"
-LAST, LAST_IMAGE = "07be867e", os.environ.get("PEERD_TEST_LAST_IMAGE", "")
 ENTRIES, ENTRIES_IMAGE = "e6ece763", os.environ.get("PEERD_TEST_ENTRIES_IMAGE", "")
 """The last release that wrote each endpoint as a WorkloadEntry."""
 
 
 def _join_with(team, commit, image, folder):
     """Join with the command and the charts of an earlier release."""
-    team.run(f"git -C '{ROOT}' archive {commit} peerd manifests | tar -x -C '{folder}'")
+    team.operator.unpack(commit, folder)
     team.run(f"{JOIN} --image {image} --set-istiod-flags --values small.yaml <<< y", folder)
     at_once(lambda cluster: cluster.settle_on(image), team.clusters)
 

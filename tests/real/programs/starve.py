@@ -1,6 +1,7 @@
-"""Gives another Pod of this node little CPU time, and stops it once a minute. It ends both when it ends.
+"""Gives another Pod of this node little CPU time, and can stop it once a minute. It ends both when it ends.
 
-The Pod with the `uid` gets `cores`. The first stop comes after `first` seconds, and each lasts for `stop`.
+The Pod with the `uid` gets `cores`. If there is a `first` stop, it comes after that many seconds, and each
+lasts for `stop`.
 """
 
 import os
@@ -32,11 +33,15 @@ def send(number):
 
 orders = talk.orders()
 quota = quota_of(orders["uid"])
-before = quota.read_text()
+# The Pod comes first. In version 1, its limit may never be below that of one of its containers.
+before = {
+    file: file.read_text() for file in sorted(quota.parent.rglob(quota.name), key=lambda to: len(to.parts))
+}
 try:
-    quota.write_text(str(round(orders["cores"] * PERIOD)))
+    for file in reversed(before):
+        file.write_text(str(round(orders["cores"] * PERIOD)))
     talk.say()
-    pause = orders["first"]
+    pause = orders.get("first")
     while talk.is_wanted(pause):
         if not send(signal.SIGSTOP):
             raise SystemExit("the Pod has no process")
@@ -46,4 +51,5 @@ try:
 finally:
     talk.finish_undisturbed()
     send(signal.SIGCONT)
-    quota.write_text(before)
+    for file, text in before.items():
+        file.write_text(text)

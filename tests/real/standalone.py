@@ -1,0 +1,50 @@
+"""Three clusters in mode standalone, installed and linked as the guides say. They stay so afterwards."""
+
+import yaml
+
+from tests.real.clusters import at_once
+from tests.real.empty import is_standalone, releases, wipe
+from tests.real.istio import HELMS
+from tests.real.operators import NEW_IMAGE, PLACES, ROLES, ROOT, SMALL_PEERD, Operator
+from tests.real.pods import cpu
+
+_VALUES = {
+    "peerd": {"resources": SMALL_PEERD, "settings": {"share-view": "on"}},
+    "ztunnel": {"resources": cpu("200m")},
+    "istio-cni": {"resources": cpu("20m")},
+}
+
+
+class Installation:
+    """The clusters have one root, and each has a trust domain of its own."""
+
+    def __init__(self, clusters, folder):
+        assert NEW_IMAGE, "NEW_IMAGE must name the image of this checkout"
+        self._clusters = clusters
+        self.operator = Operator(folder, clusters, HELMS[0])
+        self.operator.use_checkout()
+
+    def prepare(self):
+        """Replace any other mesh. If an earlier run has installed this one, only upgrade it."""
+        if not all(map(is_standalone, self._clusters)):
+            at_once(wipe, filter(releases, self._clusters))
+            self.operator.run("peerd certs root --dir certs")
+            self.operator.run(f"peerd certs cluster {' '.join(ROLES)} --root certs --dir certs")
+        at_once(self.install, self._clusters)
+        self.operator.run(f"peerd multicluster link --contexts {','.join(ROLES)}")
+
+    def install(self, cluster, image=NEW_IMAGE, source=ROOT):
+        """Run `peerd install` with the command and the charts of the checkout *source*."""
+        role = ROLES[self._clusters.index(cluster)]
+        is_new = "peerd" not in releases(cluster)
+        fields = {
+            "cluster": role,
+            "network": f"{role}-net",
+            "trustDomain": f"{role}.example",
+            "trustedDomains": [f"{each}.example" for each in ROLES],
+            "peerd": {"image": image} | ({"certificates": f"certs/{role}"} if is_new else {}),
+            "values": _VALUES,
+        }
+        (self.operator.folder / f"{role}.yaml").write_text(PLACES + yaml.safe_dump(fields))
+        self.operator.run(f"PYTHONPATH='{source}' peerd install {role}.yaml --context {role}")
+        cluster.settle_on(image)
