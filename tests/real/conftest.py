@@ -69,7 +69,7 @@ def mesh(installation):
         pytest.skip("needs three clusters with peerd: STANDALONE=east,west,north NEW_IMAGE=…")
     if len(contexts) != 3:
         pytest.exit("name three contexts of kubectl: make test-real CONTEXTS=east,west,north", 2)
-    east, west, north = clusters = Mesh(*map(offered, contexts))
+    east, west, north = clusters = Mesh(*(installation.clusters if installation else map(offered, contexts)))
     for other in (west, north):
         east.link_to(other)
     at_once(sample.remove, clusters)

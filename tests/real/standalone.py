@@ -20,22 +20,22 @@ class Installation:
 
     def __init__(self, clusters, folder):
         assert NEW_IMAGE, "NEW_IMAGE must name the image of this checkout"
-        self._clusters = clusters
+        self.clusters = clusters
         self.operator = Operator(folder, clusters, HELMS[0])
         self.operator.use_checkout()
 
     def prepare(self):
         """Replace any other mesh. If an earlier run has installed this one, only upgrade it."""
-        if not all(map(is_standalone, self._clusters)):
-            at_once(wipe, filter(releases, self._clusters))
+        if not all(map(is_standalone, self.clusters)):
+            at_once(wipe, filter(releases, self.clusters))
             self.operator.run("peerd certs root --dir certs")
             self.operator.run(f"peerd certs cluster {' '.join(ROLES)} --root certs --dir certs")
-        at_once(self.install, self._clusters)
+        at_once(self.install, self.clusters)
         self.operator.run(f"peerd multicluster link --contexts {','.join(ROLES)}")
 
     def install(self, cluster, image=NEW_IMAGE, source=ROOT):
         """Run `peerd install` with the command and the charts of the checkout *source*."""
-        role = ROLES[self._clusters.index(cluster)]
+        role = ROLES[self.clusters.index(cluster)]
         is_new = "peerd" not in releases(cluster)
         fields = {
             "cluster": role,
