@@ -144,6 +144,10 @@ def expand(text: str, environment: Mapping[str, str]) -> str:
 def _programs() -> dict[str, str]:
     """Return the paths of this Python, its packages, and the system files that every program needs."""
     wanted = ["/usr", "/etc/ld.so.cache", str(ROOT), sys.base_prefix, sys.prefix, *sys.path]
+    program = Path(sys.executable)
+    while program.is_symlink():  # a link may lead through a folder such as ~/.local/bin
+        program = program.parent / program.readlink()
+        wanted.append(str(program.parent))
     outermost: list[str] = []
     for path in sorted({os.path.realpath(each) for each in wanted if Path(each).exists()}):
         if not any(path == each or path.startswith(f"{each}/") for each in outermost):
