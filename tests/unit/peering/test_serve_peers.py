@@ -4,6 +4,7 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
+from peerd.api.envoy.discovery_pb2 import DeltaDiscoveryRequest
 from peerd.app.parts import SystemClock
 from peerd.limits import PEER_FRAME_BYTES, PEER_REPLICAS, PEERS_INBOUND, hits
 from peerd.model.federation import PeerInfo, RemotePeer
@@ -11,6 +12,7 @@ from peerd.model.identity import parse_spiffe_id
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import DELTA_METHOD, FEDERATED_SERVICE, SEGMENT
 from peerd.peering.access import PeerAuthorizer
+from peerd.peering.core.heartbeat import heartbeat_rules
 from peerd.peering.core.messages import HEARTBEAT_METHOD, Hello
 from peerd.peering.server import PeerService
 from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
@@ -176,6 +178,24 @@ async def test_an_invalid_request_ends_the_stream_and_the_log_says_why(west):
     (entry,) = (entry for entry in logs if entry["event"] == "peer_stream_ended")
     assert entry["reason"] == closed.value.message
     assert entry["cluster"] == "east"
+
+
+async def test_an_unreadable_digest_does_not_count_as_equal(west):
+    channel = west.network.channel("west", certificate=CERTIFICATE)
+    stream = await channel.open(DELTA_METHOD, Hello("east", "one").metadata())
+    request = DeltaDiscoveryRequest.FromString(delta_request(FEDERATED_SERVICE, subscribe=("*",)))
+    request.initial_resource_versions.append(b"\xff")
+    await stream.send(request.SerializeToString())
+    with pytest.raises(StreamClosed) as closed:
+        await stream.receive()
+    assert closed.value.code is StatusCode.INVALID_ARGUMENT
+
+
+async def test_a_stream_of_heartbeats_ends_when_the_peer_sends_none(west):
+    west.service.heartbeat_rules = heartbeat_rules(0.01)
+    channel = west.network.channel("west", certificate=CERTIFICATE)
+    stream = await channel.open(HEARTBEAT_METHOD, Hello("east", "one").metadata())
+    assert "no heartbeat for 0.03 seconds" in (await ending(stream)).message
 
 
 async def test_an_ending_stream_gets_nothing_more(west):
