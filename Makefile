@@ -46,7 +46,9 @@ test:  ## lint, types, layers, generated code, all tests, the simulation's fixed
 # None of these needs a cluster. test_shares.py is the judge of routing: it holds each Service's status to the
 # models of istiod and ztunnel.
 QUICK := tests/unit tests/promises \
-	$(addprefix tests/conformance/,scenarios golden test_golden_multi.py addon/test_recorded.py addon/test_shares.py standalone/test_routed.py)
+	$(addprefix tests/conformance/,scenarios golden test_golden_multi.py addon/test_recorded.py addon/test_shares.py standalone/test_routed.py) \
+	--ignore=tests/conformance/golden/test_derive_kubernetes.py \
+	--deselect=tests/unit/operate/test_join.py::test_either_command_finishes_after_an_interruption_at_any_write
 QUICK_SEEDS := 10
 quick: $(STAMP)  ## about six minutes: lint, types, layers, unit tests, promises, the judge of routing and a few seeds
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync types lint layers
