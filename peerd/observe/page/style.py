@@ -85,9 +85,11 @@ details p{border-left:3px solid var(--line);padding-left:.7rem;margin:.4rem 0}
 .pager{display:flex;flex-wrap:wrap;gap:.5rem 1.2rem;padding-top:.8rem;border-top:1px solid var(--line)}
 footer{padding-bottom:2rem;font-size:.9rem}
 @media (min-width:52.01rem) and (max-width:76rem){
-#traffic table{font-size:.85rem}#traffic th,#traffic td{padding-inline:.3rem}
-#traffic thead th{white-space:normal;overflow-wrap:normal;vertical-align:bottom}
-#traffic tbody th{min-width:9rem}#traffic td:not(:last-child){min-width:0;overflow-wrap:normal}
+:is(#peers,#traffic) table{font-size:.85rem}:is(#peers,#traffic) :is(th,td){padding-inline:.3rem}
+:is(#peers,#traffic) thead th{white-space:normal;overflow-wrap:normal;vertical-align:bottom}
+:is(#peers,#traffic) tbody th{min-width:9rem}
+:is(#peers,#traffic) td:not(:last-child){min-width:0;overflow-wrap:normal}
+#peers :is(time,.badge){white-space:normal}
 }
 @media (max-width:52rem){
 table,tbody,tr,th,td{display:block;width:auto}
