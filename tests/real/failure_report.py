@@ -52,8 +52,9 @@ class CoreUse:
             with suppress(OSError):  # it has ended
                 head, _, rest = Path("/proc", pid, "stat").read_text(errors="replace").rpartition(")")
                 fields = rest.split()
-                # A container begins as a process of runc, which then becomes the Pod's program.
-                if self._names.get(process := (pid, fields[19]), "runc").startswith("runc"):
+                process = pid, fields[19]
+                # A container starts as runc and gets its Pod's name later, so read that name again.
+                if process not in self._names or self._names[process].startswith("runc"):
                     self._names[process] = _pod_of(pid) or head.partition("(")[2]
                 ticks[process] = int(fields[11]) + int(fields[12])
         return ticks

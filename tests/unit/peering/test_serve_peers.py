@@ -35,9 +35,12 @@ class West:
         self.service.sources_synced()
         self.server = MemoryServer(self.network, "west", self.service.handlers(), certificate=CERTIFICATE)
 
-    async def dial(self, instance, cluster="east", certificate=CERTIFICATE):
+    async def open(self, method, instance, cluster="east", certificate=CERTIFICATE):
         channel = self.network.channel("west", certificate=certificate)
-        stream = await channel.open(DELTA_METHOD, Hello(cluster, instance).metadata())
+        return await channel.open(method, Hello(cluster, instance).metadata())
+
+    async def dial(self, instance, cluster="east", certificate=CERTIFICATE):
+        stream = await self.open(DELTA_METHOD, instance, cluster, certificate)
         await stream.send(delta_request(FEDERATED_SERVICE, subscribe=("*",)))
         return stream
 
@@ -181,8 +184,7 @@ async def test_an_invalid_request_ends_the_stream_and_the_log_says_why(west):
 
 
 async def test_an_unreadable_digest_does_not_count_as_equal(west):
-    channel = west.network.channel("west", certificate=CERTIFICATE)
-    stream = await channel.open(DELTA_METHOD, Hello("east", "one").metadata())
+    stream = await west.open(DELTA_METHOD, "one")
     request = DeltaDiscoveryRequest.FromString(delta_request(FEDERATED_SERVICE, subscribe=("*",)))
     request.initial_resource_versions.append(b"\xff")
     await stream.send(request.SerializeToString())
@@ -193,8 +195,7 @@ async def test_an_unreadable_digest_does_not_count_as_equal(west):
 
 async def test_a_stream_of_heartbeats_ends_when_the_peer_sends_none(west):
     west.service.heartbeat_rules = heartbeat_rules(0.01)
-    channel = west.network.channel("west", certificate=CERTIFICATE)
-    stream = await channel.open(HEARTBEAT_METHOD, Hello("east", "one").metadata())
+    stream = await west.open(HEARTBEAT_METHOD, "one")
     assert "no heartbeat for 0.03 seconds" in (await ending(stream)).message
 
 
