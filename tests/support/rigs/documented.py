@@ -215,6 +215,6 @@ def command_lines(page):
     for language, text in blocks(page):
         if language not in {"", "bash", "sh"}:
             continue
-        for line in text.replace("\\\n", " ").splitlines():
+        for line in re.split(r"\n| &&", text.replace("\\\n", " ")):
             if re.match(r"\s*(helm|kubectl|peerd|docker)(\s|$)", line):
                 yield shlex.split(line.replace("$(peerd charts)", "manifests/charts"), comments=True)
