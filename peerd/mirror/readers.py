@@ -109,6 +109,17 @@ class IstiodReaders:
         is_reported = name in self._reports.get(self._key, ReplicaReport()).unheard
         return is_reported and any(name not in report.unheard for report in self._reports.values())
 
+    def main_elsewhere(self) -> ReplicaReport | None:
+        """Return the report of the replica with the most readers, unless that is this one.
+
+        Our own report must be stored, because writing it removes those of replicas that have ended.
+        """
+        if self._reports.get(self._key) != self._own:
+            return None
+        sizes = ((sum(map(min, report.readers.values())), key) for key, report in self._reports.items())
+        size, key = max(sizes)
+        return self._reports[key] if size and key != self._key else None
+
 
 def is_ready_istiod(pod: Pod) -> bool:
     """Return whether *pod* is an istiod that is ready and not terminating."""

@@ -11,6 +11,7 @@ from peerd.kube.lease import Permit
 from peerd.kube.watched_server import WatchedServer
 from peerd.limits import MIRRORS
 from peerd.mirror.api import MirrorApi
+from peerd.mirror.gathering import Gathering
 from peerd.mirror.kubeconfigs import OWN_MIRRORS, WAKE, mirror_name
 from peerd.mirror.overlap import EndpointOverlap
 from peerd.mirror.peer_state import PeerSyncState
@@ -72,6 +73,7 @@ class Mirrors:
         self._overlap = EndpointOverlap()
         self._storing = asyncio.Lock()
         self.readers = IstiodReaders(replica, config.system_namespace)
+        self._gathering = Gathering(self.readers)
         self._reconciler = SecretReconciler(self.readers, clock)
         self.secret = MirrorSecret(server, mirror_secret(config.revision), self._secret_changed)
         self._probe_notes = ProbeNotes(self.secret, replica, exchange_probes)
@@ -293,24 +295,28 @@ class Mirrors:
     def _refresh(self) -> None:
         """Count the istiods' watches again, exchange probe results, and note which mirrors are not synced.
 
-        Clients whose peer only another replica is connected to are made to reconnect.
+        Clients are made to reconnect if only another replica is connected to their peer, or if it has more
+        readers.
         """
         now, peers = self._clock.monotonic(), self._peers()
         self._skip_pause(now)
         self._probe_notes.update(now)
         readers = {
-            entry.reader_key: counts
+            entry: counts
             for entry, counts in self._api.readers().items()
             if entry.name in peers
             and peers[entry.name].is_servable
             and self.secret.entries.get(entry.id) == entry
         }
+        by_key = {entry.reader_key: counts for entry, counts in readers.items()}
         unheard = tuple(name for name, peer in peers.items() if not peer.is_connected)
-        self.readers.update(ReplicaReport(readers, unheard), now)
+        self.readers.update(ReplicaReport(by_key, unheard), now)
         if not self.readers.istiods:
             self._no_istiod_at = now
         self._reconciler.follow_readers(peers)
         self._api.reconnect({name for name, peer in peers.items() if peer.is_connected_elsewhere})
+        taken = (entry.name for entry in readers if self.readers.is_taken(entry))
+        self._api.reconnect(self._gathering.to_reconnect(taken, now))
         self._untaken_since = {
             name: self._untaken_since.get(name, now)
             for name, peer in peers.items()
