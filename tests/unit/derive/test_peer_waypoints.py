@@ -8,11 +8,14 @@ from peerd.model.federation import Freshness
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.mode import RunMode
 from peerd.model.routing import Effect, Reason
+from tests.support.builders import audiences
 from tests.support.builders.attached import (
+    HOST,
     HTTP,
     ORDINARY,
     TO_ENTRY,
     TO_SERVICE,
+    TO_WAYPOINT,
     attached,
     labelled,
     policy,
@@ -103,6 +106,8 @@ def test_a_new_rule_for_callers_holds_while_the_callers_peerd_is_away():
     write(west, policy(TO_SERVICE, TO_ENTRY, source={"namespaces": ["guests"]}))
     learn(west, east, Freshness.STALE)
     assert (calls_peer(east), gateway(west)) == (True, "refused")
+    by_global_name = west.gateway_clusters[f"{PAST_WAYPOINT}{HOST}:80"]
+    assert {caller.identity for caller in by_global_name.refused}.issuperset(by_global_name.waypoints)
 
 
 def test_we_use_no_grant_that_was_given_for_our_earlier_policies():
@@ -298,6 +303,20 @@ def test_a_hop_may_name_our_waypoint_to_the_peer_and_to_our_own_gateway():
     identity = "spiffe://cluster.local/ns/istio-system/sa/own"
     assert theirs.hops == ((identity, *theirs.audience.issuers),)
     assert (ours.hops, ours.audience.own_issuer) == (((identity, ISSUER),), ISSUER)
+
+
+def test_our_gateway_believes_no_hop_of_ours_while_an_unpinned_peer_could_have_our_ca():
+    east, _ = with_hop()
+    east.apply([audiences.link("north", ca="")])
+    assert not east.gateway_clusters[f"{PAST_WAYPOINT}{ORDINARY}:80"].hops
+
+
+def test_the_hop_leads_to_no_port_that_the_peer_has_closed():
+    ports = [HTTP, {"name": "http-admin", "port": 81, "targetPort": 8081}]
+    on_port = policy(TO_WAYPOINT, paths=["/admin"], ports=["81"])
+    ours, theirs = (service("reviews", labels, ports=ports) for labels in (GLOBAL, GLOBAL | BOUND))
+    east, _ = with_hop([ours, UNREADY], [theirs, on_port])
+    assert (choices(east, ORDINARY), choices(east, ORDINARY, port=81)) == ({"west west": 1}, {})
 
 
 def test_the_hop_does_not_retry_at_a_waypoint_that_could_send_the_request_back():
