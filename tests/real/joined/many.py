@@ -98,7 +98,8 @@ def until_all_answer(cluster, hosts):
     """Ask for the oldest first. The Pod tries again by itself, so that waiting costs the clusters little."""
     program = "env", "PATIENCE=300", "python3", "/programs/once.py"
     answers = json.loads(cluster.kubectl("exec", "one", "--", *program, *(f"{host}." for host in hosts)))
-    assert [host for host, answer in answers.items() if not answer] == []
+    silent = [host for host, answer in answers.items() if not answer]
+    assert not silent, f"{len(silent)} of {len(answers)} names do not answer, such as {silent[:10]}"
 
 
 def until_at_rest(cluster):
