@@ -116,7 +116,7 @@ class IstiodReaders:
         """
         if self._reports.get(self._key) != self._own:
             return None
-        sizes = ((sum(map(min, report.readers.values())), key) for key, report in self._reports.items())
+        sizes = ((sum(map(sum, report.readers.values())), key) for key, report in self._reports.items())
         size, key = max(sizes)
         return self._reports[key] if size and key != self._key else None
 
