@@ -37,6 +37,11 @@ def test_only_one_of_two_replicas_gives_up_its_readers(reports, expected):
     assert sent_away(reports) == expected
 
 
+def test_a_replica_that_serves_only_some_kinds_of_a_mirror_counts_those_watches():
+    partly = ReplicaReport({"west": [1, 0], "south": [1, 0], "north": [1, 0]})
+    assert sent_away({"a": partly, "b": report("east")}) == {"b": {"east"}}
+
+
 def test_a_report_does_not_count_until_our_own_write_has_shown_that_its_replica_lives():
     reports = {"a": report("west", "south"), "b": report()}
     assert not replica("b", reports, own=report("north")).to_reconnect(["north"], 0)
