@@ -39,7 +39,7 @@ __all__ = ["pytestmark"]
 
 GATEWAYS = ADDRESSES | {"north": "203.0.113.9"}
 REQUESTS = 40
-UPDATE_MERGE_WINDOW = 1  # Envoy delays an ejection that follows another within so many seconds
+EJECTION_GAP_SECONDS = 1  # Envoy's update_merge_window: it delays a second ejection within this time
 
 
 def documented(kind, name):
@@ -218,7 +218,7 @@ def test_requests_leave_one_of_two_other_clusters_and_fail_when_both_are_ejected
     pods["west"].answer_with(503)
     mesh.expect("far", {"west 503": 5, "north 200": 35})
     assert mesh.waypoints["west"].requests("far") >= 10
-    time.sleep(UPDATE_MERGE_WINDOW)
+    time.sleep(EJECTION_GAP_SECONDS)
     pods["north"].answer_with(503)
     for proxy in mesh.proxies:
         answers = proxy.call("far", REQUESTS)
