@@ -3,8 +3,9 @@
 import pytest
 
 from peerd.model.kube.kinds import KINDS
-from tests.support.apiserver import ApiFailure, MissingError, find
+from tests.support.apiserver import ApiFailure, MissingError, crds, find
 from tests.support.builders.kube_objects import kube_object, pod
+from tests.support.rigs.drafted import DESTINATION_RULES
 
 POD = pod("web", "web", "10.0.0.1")
 SHOP = kube_object("Namespace", "shop")
@@ -19,6 +20,17 @@ def test_objects_are_cleaned_up_between_tests(api_server):
     api_server.admin.create({**service, "spec": {"clusterIP": "10.96.7.7", "ports": [{"port": 80}]}})
     api_server.reset()
     assert [path for path, _ in api_server.admin.everything()] == before
+
+
+def test_a_crd_can_be_installed_again_at_once_after_its_deletion(api_server):
+    """The server deletes a CRD only after its objects. Here they are many, so that takes a while."""
+    admin = api_server.admin
+    crds.install(admin, [DESTINATION_RULES])
+    for number in range(50):
+        admin.create(kube_object("DestinationRule", f"web-{number}", "default"))
+    admin.delete(DESTINATION_RULES)
+    crds.install(admin, [DESTINATION_RULES])
+    assert admin.items("networking.istio.io/v1", "DestinationRule") == []
 
 
 def test_every_kind_that_peerd_reads_is_served(api_server):

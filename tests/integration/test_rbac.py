@@ -72,7 +72,6 @@ async def alone(api, mesh):
     await asyncio.to_thread(crds.install, api.admin, map(_definition, ATTACHED_KINDS.values()))
     flags = ("--gateway-image=peerd:test",)
     cluster = await mesh.add("alone", api, issuer=None, flags=flags)
-    await cluster.until(lambda: api.admin.get(segments) is None, 30, "the end of Segments")
     replica = await cluster.start("alone-0")
     await cluster.client(replica)
     mark = api.audit.mark()

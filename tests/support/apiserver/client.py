@@ -12,9 +12,12 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
+from tests.support.waiting import eventually
+
 Manifest = Mapping[str, Any]
 Resource = tuple[str, str, bool, frozenset[str]]
 """A resource type: the path of its API version, its plural, whether it is namespaced, and its verbs."""
+_CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/"
 _SERVER_OWNED = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
 
 
@@ -113,8 +116,11 @@ class Client:
         return stored
 
     def get(self, manifest: Manifest) -> dict[str, Any] | None:
+        return self._get_path(self.path(manifest))
+
+    def _get_path(self, path: str) -> dict[str, Any] | None:
         try:
-            stored: dict[str, Any] = self.request("GET", self.path(manifest))
+            stored: dict[str, Any] = self.request("GET", path)
         except ApiFailure as failure:
             if failure.status == http.client.NOT_FOUND:
                 return None
@@ -153,12 +159,17 @@ class Client:
             self.finalize(manifest)
 
     def delete_path(self, path: str) -> None:
-        """Delete the object at a path that `everything` returned."""
+        """Delete the object at a path that `everything` returned.
+
+        The server keeps a CRD until it has deleted the objects of that kind, so this waits for its end.
+        """
         try:
             self.request("DELETE", path, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"})
         except ApiFailure as failure:
             if failure.status != http.client.NOT_FOUND:
                 raise
+        if path.startswith(_CRDS):
+            eventually(lambda: self._get_path(path) is None, f"the end of {path}")
 
     def _empty(self, namespace: str) -> None:
         """Delete all content of a namespace, as the namespace controller does."""
