@@ -110,7 +110,7 @@ class IstiodReaders:
         return is_reported and any(name not in report.unheard for report in self._reports.values())
 
     def main_elsewhere(self) -> ReplicaReport | None:
-        """Return the report of the replica with the most readers, unless that is this one.
+        """Return the report of the replica with the most watches, unless that is this one.
 
         Our own report must be stored, because writing it removes those of replicas that have ended.
         """
