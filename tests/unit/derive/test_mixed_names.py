@@ -75,6 +75,12 @@ def test_ztunnels_and_envoys_follow_the_annotations(annotations, shares, weights
     assert (mesh.percent(HOST), mesh.of_envoys(HOST), why_not(mesh.east)) == (shares, weights, "")
 
 
+def test_a_service_without_a_selector_is_told_why_it_is_not_mixed():
+    mesh = mixed()
+    mesh.east.apply([ours(GLOBAL, annotations=ANY, selector={})])
+    assert "no Service selects its endpoints" in why_not(mesh.east)
+
+
 def test_our_share_follows_our_pods():
     mesh = mixed()
     scale(mesh, "east", 4)

@@ -114,6 +114,13 @@ def test_an_owner_that_tells_no_routes_is_not_assumed_to_have_that_of_another_te
     assert not for_envoys(east, ORDINARY)
 
 
+def test_an_owner_without_a_waypoint_or_a_route_announces_its_refusal_too():
+    common = [*lab(GLOBAL | BOUND), service("reviews", GLOBAL, ports=[HTTP])]
+    east, west = linked([*common, route_of_lab(), UNREADY], [*common, policy(TO_TRY, namespace="lab")])
+    assert refused(west) == {LABS_WAYPOINT}
+    assert for_envoys(east, ORDINARY)
+
+
 def test_a_route_to_an_alias_is_refused_under_that_alias():
     unbound = service("reviews", GLOBAL, ports=[HTTP])
     east, west = linked([*lab(), route_of_lab(ALIAS), EXPORT, unbound, UNREADY], [ONLY_SHOP, EXPORT])

@@ -74,6 +74,13 @@ def test_routed_is_false_while_any_share_has_no_endpoint(stable, backend):
     assert f"{ROUTE} leads to next.shop" in routed(mesh).message
 
 
+def test_a_route_that_answers_by_itself_lacks_no_backend():
+    answers = attached.attached(
+        "VirtualService", hosts=["reviews"], http=[{"directResponse": {"status": 204}}]
+    )
+    assert routed(routed_mesh(*put_all(answers))).status == "True"
+
+
 def test_the_status_follows_a_delegate():
     root = attached.attached("VirtualService", hosts=["reviews"], http=[{"delegate": {"name": "leaf"}}])
     leaf = attached.attached("VirtualService", "leaf", http=[{"route": [{"destination": {"host": "next"}}]}])
