@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import json
 import os
 import statistics
 import subprocess
@@ -28,6 +27,7 @@ from bench.figures import Figures
 from peerd.model.mirror_secret import mirror_secret
 from tests.support.apiserver import crds
 from tests.support.builders.kube_objects import SYSTEM, kube_object
+from tests.support.logs import json_lines
 from tests.support.rigs.bare_istiod.objects import create
 from tests.support.waiting import until
 
@@ -71,9 +71,7 @@ class Started:
         """Return the notes of `bench._timed_peerd`, once the first peer has the health *last*."""
 
         def read() -> list[dict[str, Any]]:
-            return [
-                note for note in map(json.loads, self.notes.read_text().splitlines()) if note["at"] > since
-            ]
+            return [note for note in json_lines(self.notes) if note["at"] > since]
 
         await until(
             read, lambda notes: notes and notes[-1]["health"] == last, what=last, seconds=_PATIENCE, pause=0.2

@@ -1,7 +1,6 @@
 """A real gateway gets unusual callers: lookalike identities, and requests other than a plain CONNECT."""
 
 import asyncio
-import json
 import time
 
 import pytest
@@ -17,6 +16,7 @@ from peerd.transport.tls import TlsMaterial
 from peerd.transport.tunnels import Tunnel
 from tests.support.builders import cas
 from tests.support.builders.identities import cluster_bundle, material, new_root
+from tests.support.logs import json_lines
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
@@ -65,11 +65,6 @@ async def answer(gateway, shown, head):
         return 0
     finally:
         await http.close()
-
-
-def entries(gateway):
-    lines = gateway.log.read_text("utf-8").splitlines()
-    return [json.loads(line) for line in lines if line.startswith("{")]
 
 
 LOOK_LIKE_OURS = (
@@ -137,7 +132,7 @@ async def test_a_revoked_certificate_is_refused(tmp_path, monkeypatch):
         assert await answer(gateway, stolen, [*CONNECT, ("x-peerd-serials", ",3,")]) == 403
         assert await answer(gateway, good, CONNECT) == 503  # no Pod answers for this name
         await gateway.until_logged('"code":503')
-        assert [each["route"] for each in entries(gateway)] == ["revoked", "exported"]
+        assert [each["route"] for each in json_lines(gateway.log)] == ["revoked", "exported"]
 
 
 REQUESTS = (
@@ -163,12 +158,12 @@ REQUESTS = (
 
 async def test_only_a_plain_connect_is_forwarded(gateway):
     for head, status in REQUESTS:
-        before, new = len(entries(gateway)), []
+        before, new = len(json_lines(gateway.log)), []
         assert await answer(gateway, material(gateway.ca, FRONT), head) == status, head
         async with asyncio.timeout(60):
             while not any(entry.get("code") == status for entry in new):
                 await asyncio.sleep(0.05)
-                new = entries(gateway)[before:]
+                new = json_lines(gateway.log)[before:]
         assert {entry["code"] for entry in new if "code" in entry} == {status}, head
         assert any("dst.hbone_addr" in entry for entry in new) == (status == 200), head
 
@@ -186,7 +181,7 @@ async def test_a_caller_cannot_tell_the_gateway_how_to_behave(gateway):
     own = material(gateway.ca, FRONT)
     assert await answer(gateway, own, [(":method", "CONNECT"), (":authority", DEAD), *headers]) == 503
     await gateway.until_logged('"code":503')
-    (entry,) = [each for each in entries(gateway) if each.get("code") == 503]
+    (entry,) = [each for each in json_lines(gateway.log) if each.get("code") == 503]
     assert (entry["attempts"], entry["src.identity"]) == (4, FRONT)
     assert await gateway.counter("envoy_http_downstream_rq_total") > 0
     assert "chosen-by-caller" not in await gateway.statistics()

@@ -46,6 +46,7 @@ from peerd.model.resource import CLUSTER, LISTENER, ROUTE, Resource, ResourceCha
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.builders import identities
 from tests.support.builders.identities import material
+from tests.support.logs import finished_text
 from tests.support.rigs.gateways import ACCOUNT, envoy
 from tests.support.rigs.ports import address_block
 from tests.support.waiting import until
@@ -264,7 +265,7 @@ class StaticEnvoy:
         await until(lambda: self.counter(name), what=name, pause=0.05)
 
     async def until_logged(self, text: str) -> None:
-        await until(lambda: text in self.log.read_text("utf-8", "replace"), what=text, pause=0.05)
+        await until(lambda: text in finished_text(self.log), what=text, pause=0.05)
 
     async def stop(self) -> None:
         if self._process is not None and self._process.returncode is None:

@@ -25,6 +25,7 @@ from peerd.identity.ca_bundle import CaBundle, load_bundle
 from peerd.model.gateway_config import BOOTSTRAP_FILE
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders import identities, manifests
+from tests.support.logs import json_lines
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Target, Ztunnel
 from tests.support.rigs.forked import Forked
 from tests.support.rigs.peerds import Cluster
@@ -272,8 +273,7 @@ class GatewayReplica:
             return text
 
     def entries(self) -> list[dict[str, object]]:
-        lines = self.log.read_text("utf-8", "replace").splitlines()
-        return [json.loads(line) for line in lines if line.startswith("{") and "direction" in line]
+        return [each for each in json_lines(self.log) if "direction" in each]
 
     async def until_logged(self, number: int = 1, **fields: object) -> list[dict[str, object]]:
         """Wait until at least *number* entries of the access log match *fields*, and return those entries."""
