@@ -16,7 +16,7 @@ from tests.support.waiting import until
 def restored():
     before, enabled = gc.get_threshold(), gc.isenabled()
     yield
-    gc.unfreeze()
+    gc.freeze()  # as conftest.py does, or each later collection would scan all modules and tests
     gc.set_threshold(*before)
     (gc.enable if enabled else gc.disable)()
 
