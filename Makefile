@@ -50,7 +50,7 @@ QUICK := tests/unit tests/promises \
 	--ignore=tests/conformance/golden/test_derive_kubernetes.py \
 	--deselect=tests/unit/operate/test_join.py::test_either_command_finishes_after_an_interruption_at_any_write
 QUICK_SEEDS := 10
-quick: $(STAMP)  ## about six minutes: lint, types, layers, unit tests, promises, the judge of routing and a few seeds
+quick: $(STAMP)  ## four to six minutes: lint, types, layers, unit tests, promises, the judge of routing and a few seeds
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync types lint layers
 	$(BIN)/pytest $(QUICK) -q -m "not hypothesis" -n 2 --dist worksteal --durations=10
 	$(BIN)/python -m tests.simulation.simulate --seeds $(QUICK_SEEDS) --from $(TESTED_FROM) --workers 2
