@@ -14,11 +14,10 @@ from tests.support.waiting import until
 
 @pytest.fixture(autouse=True)
 def restored():
-    before, enabled = gc.get_threshold(), gc.isenabled()
+    """Start with no frozen objects. Afterwards, set the collector up again as tests/conftest.py does."""
+    gc.unfreeze()
     yield
-    gc.freeze()  # as conftest.py does, or each later collection would scan all modules and tests
-    gc.set_threshold(*before)
-    (gc.enable if enabled else gc.disable)()
+    freeze_objects()
 
 
 def test_existing_objects_are_frozen_and_the_collector_runs_less_often():
@@ -37,7 +36,6 @@ async def test_young_objects_that_replace_old_ones_are_collected_once_peerd_is_r
     monkeypatch.setattr(collector, "_FIRST_AFTER_SECONDS", 0)
     monkeypatch.setattr(collector, "_YOUNG_CHECK_SECONDS", 0.01)
     waiting = [[[]] for _ in range(20_000)]
-    gc.unfreeze()
     tuning = asyncio.ensure_future(collector.manage(lambda: asyncio.sleep(0)))
     await until(gc.get_freeze_count, pause=0)
     for each in waiting:
