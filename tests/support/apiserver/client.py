@@ -161,7 +161,7 @@ class Client:
     def delete_path(self, path: str) -> None:
         """Delete the object at a path that `everything` returned.
 
-        The server keeps a CRD until it has deleted the objects of that kind, so this waits for its end.
+        The server deletes a CRD in the background, so this waits until the CRD is gone.
         """
         try:
             self.request("DELETE", path, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"})

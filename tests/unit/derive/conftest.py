@@ -1,7 +1,7 @@
 """Fixtures for all tests of derivation.
 
-A World is a large reference cycle. Once it is in the oldest generation, only a full collection frees it, and
-with peerd's settings none runs.
+Each test makes instances of `World`, which only the garbage collector can free. With peerd's settings, it
+never checks old objects, so thousands would stay in memory.
 """
 
 import gc
@@ -11,7 +11,7 @@ import pytest
 
 @pytest.fixture(autouse=True)
 def _free_young_worlds():
-    """Collect only after a test, when its Worlds are garbage. That is far cheaper than a full collection."""
+    """Collect garbage only after each test, so that its objects never count as old. That saves CPU time."""
     gc.disable()
     yield
     gc.collect(1)
@@ -20,5 +20,6 @@ def _free_young_worlds():
 
 @pytest.fixture(scope="module", autouse=True)
 def _free_old_worlds():
+    """Free what outlived its test, with one full collection for each file."""
     yield
     gc.collect()
