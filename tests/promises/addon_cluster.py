@@ -69,6 +69,23 @@ def with_owned_weights():
     return mesh_of(reviews, *put_all(*trees, *running_gateway()), routed(ORDINARY), only_asked_names=True)
 
 
+def with_workers():
+    """A global Service also selects workers, which lack its first port. North lacks the second one."""
+    http, admin = _HTTP | {"targetPort": "http"}, {"name": "admin", "port": 81, "targetPort": "admin"}
+
+    def selected(cluster, ports):
+        yield service("reviews", kube_objects.GLOBAL, ports=ports)
+        for number, part in enumerate(("web", "web", "worker"), 1):
+            named = {"http": 8080, "admin": 8081} if part == "web" else {"admin": 8081}
+            tree = kube_objects.pod(
+                f"{part}-{number}", "reviews", f"10.{len(cluster)}.{ord(cluster[0])}.{number}", ports=named
+            )
+            yield put("Pod", labelled(tree, {"app.kubernetes.io/component": part}))
+
+    of_peers = {"west": [http, admin], "north": [http]}
+    return Addon(*selected("east", [http, admin]), objects=lambda peer: selected(peer, of_peers[peer]))
+
+
 def with_subsets():
     """East's ingress gateway routes to two versions of `reviews`. West and north have both."""
     versions = "v1", "v2"

@@ -29,6 +29,7 @@ SEVENTH = HERE / "eb334267"
 EIGHTH = HERE / "206d294b"
 NINTH = HERE / "1beea571"
 TENTH = HERE / "07be867e"
+ELEVENTH = HERE / "87190f58"
 RELEASES = {
     "2cf9844": json.loads((HERE / "released.json").read_text()),
     "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
@@ -40,6 +41,7 @@ RELEASES = {
     "206d294b": json.loads((EIGHTH / "released.json").read_text()),
     "1beea571": json.loads((NINTH / "released.json").read_text()),
     "07be867e": json.loads((TENTH / "released.json").read_text()),
+    "87190f58": json.loads((ELEVENTH / "released.json").read_text()),
 }
 
 

@@ -12,8 +12,9 @@ from tests.promises.addon_cluster import (
     with_databases,
     with_owned_weights,
     with_weights,
+    with_workers,
 )
-from tests.promises.samples import EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, TENTH, contains
+from tests.promises.samples import EIGHTH, ELEVENTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, TENTH, contains
 from tests.support.builders.drafts import ANY, running_gateway
 from tests.support.builders.generated_objects import NORTH, WEST
 from tests.support.builders.kube_objects import GLOBAL
@@ -178,7 +179,9 @@ async def test_of_these_only_the_entries_that_no_envoy_can_call_go(network):
 
 
 @pytest.mark.parametrize("name", ["autogen.shop.cache", "autogen.shop.orders"])
-@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize(
+    "folder", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH], ids=lambda folder: folder.name
+)
 async def test_the_service_entry_of_a_database_keeps_its_address_and_its_endpoints(name, folder):
     released = json.loads((folder / "generated.json").read_text())["databases"]
     (spec,) = (each["object"]["spec"] for each in released if each["object"]["metadata"]["name"] == name)
@@ -197,7 +200,11 @@ def global_names(replica):
 @pytest.mark.parametrize(
     ("folder", "sample", "network"),
     [
-        *((folder, network, network) for folder in (SEVENTH, EIGHTH, NINTH, TENTH) for network in RELEASED),
+        *(
+            (folder, network, network)
+            for folder in (SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH)
+            for network in RELEASED
+        ),
         (SEVENTH, "spreading", "gateways"),
     ],
 )
@@ -212,7 +219,7 @@ async def test_global_names_stay_and_no_replaced_object_is_left(folder, sample, 
     assert replica.objects.keys() == east.generated.keys()
 
 
-@pytest.mark.parametrize("folder", [EIGHTH, NINTH, TENTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", [EIGHTH, NINTH, TENTH, ELEVENTH], ids=lambda folder: folder.name)
 async def test_a_mixed_name_keeps_both_of_its_service_entries(folder):
     east = Addon(ours(GLOBAL, annotations=ANY), *pods("east", 1), routed(HOST)).east
     write(east, *running_gateway())
@@ -224,7 +231,7 @@ async def test_a_mixed_name_keeps_both_of_its_service_entries(folder):
 
 
 @pytest.mark.parametrize("sample", WEIGHTED)
-@pytest.mark.parametrize("folder", [NINTH, TENTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", [NINTH, TENTH, ELEVENTH], ids=lambda folder: folder.name)
 async def test_the_entries_for_local_weights_stay_until_their_pods_go(folder, sample):
     """A waypoint forgets a Pod when an entry with its address is deleted."""
     east = with_weights(sample).east
@@ -235,6 +242,15 @@ async def test_the_entries_for_local_weights_stay_until_their_pods_go(folder, sa
     east.apply(gone("Pod", "shop", pod.key.name) for pod in pods("east", 2))
     await replica.work(30)
     assert entries.isdisjoint(replica.objects)
+
+
+async def test_a_global_name_goes_on_leaving_out_the_workers():
+    released = json.loads((ELEVENTH / "generated.json").read_text())["workers"]
+    (spec,) = (each["object"]["spec"] for each in released if each["plural"] == "serviceentries")
+    replica = Replica(with_workers().east, released)
+    await replica.work(30)
+    assert spec["workloadSelector"]["labels"]["app.kubernetes.io/component"] == "web"
+    assert contains(replica.objects["ServiceEntry/shop/autogen.shop.reviews"]["spec"], spec)
 
 
 async def test_the_entries_of_weights_that_have_ended_stay_without_effect_until_their_pods_go():

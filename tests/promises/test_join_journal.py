@@ -8,13 +8,13 @@ import pytest
 
 from peerd.operate.join.journal import read_journal
 from peerd.operate.join.takeovers import with_rules, without_rules
-from tests.promises.samples import EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, TENTH, contains
+from tests.promises.samples import EIGHTH, ELEVENTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, TENTH, contains
 from tests.support.fakes.running_istio import SYSTEM, Meshes, ca_files, peerd, recorded, secret
 from tests.unit.operate.joining import apart, succeed
 
 JOINED = {
     f"{folder.name}: {situation}": secrets
-    for folder in (FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH)
+    for folder in (FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH)
     for situation, secrets in json.loads((folder / "join.json").read_text()).items()
 }
 

@@ -19,12 +19,17 @@ from peerd.observe import debug, metrics
 from peerd.observe.names import names_page
 from peerd.publish.gateway_conditions import CONNECTED, drained_in
 from peerd.publish.service_conditions import ROUTED
-from tests.promises.samples import TENTH, contains, paths, promised
+from tests.promises.samples import ELEVENTH, TENTH, contains, paths, promised
 from tests.support.builders.page_facts import peer, snapshot
 from tests.support.rigs.on_call import OnCall
 from tests.support.rigs.routing import FAILING
 
 RELEASED = json.loads((TENTH / "statuses.json").read_text())
+SERVICES = {
+    (folder.name, situation): service
+    for folder in (TENTH, ELEVENTH)
+    for situation, service in json.loads((folder / "statuses.json").read_text())["services"].items()
+}
 MOVES = {
     "our Pods go": lambda east: east.remove_pods("east"),
     "west dies": lambda east: east.mesh.probed("west", FAILING),
@@ -36,16 +41,17 @@ def condition(status, kind):
     return next(each for each in status["conditions"] if each["type"] == kind)
 
 
-@pytest.mark.parametrize("situation", RELEASED["services"])
-def test_the_details_of_a_service_are_read_completely(situation):
-    service = RELEASED["services"][situation]
+@pytest.mark.parametrize(("release", "situation"), SERVICES)
+def test_the_details_of_a_service_are_read_completely(release, situation):
+    service = SERVICES[release, situation]
     released = json.loads(condition(service["status"], DETAILS)["message"])
     assert contains(msgspec.to_builtins(details_of(service)), released)
 
 
 @pytest.mark.parametrize("situation", MOVES)
-async def test_calls_that_have_moved_keep_their_cause_and_their_time(situation):
-    east, service = OnCall(), RELEASED["services"][situation]
+@pytest.mark.parametrize("release", [TENTH.name, ELEVENTH.name])
+async def test_calls_that_have_moved_keep_their_cause_and_their_time(release, situation):
+    east, service = OnCall(), SERVICES[release, situation]
     began = datetime.fromisoformat(condition(service["status"], ROUTED)["lastTransitionTime"]).timestamp()
     await east.rig.clock.advance(600)
     MOVES[situation](east)

@@ -25,6 +25,7 @@ from peerd.publish.snapshot_stores import InConfigMap
 from peerd.sources.decode import decode_tree
 from tests.promises.samples import (
     EIGHTH,
+    ELEVENTH,
     FIFTH,
     FOURTH,
     HERE,
@@ -61,6 +62,7 @@ STATES = {
     "206d294b": (EIGHTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "1beea571": (NINTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "07be867e": (TENTH / "state", {"share_view": "on", "count_traffic": "off"}),
+    "87190f58": (ELEVENTH / "state", {"share_view": "on", "count_traffic": "off"}),
 }
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
@@ -150,13 +152,15 @@ async def test_a_state_directory_keeps_a_moved_pin(east, release):
     assert west["pinnedIssuers"][0] == expected["cas"]["west"][1]
 
 
-@pytest.mark.parametrize("release", ["eb334267", "206d294b", "1beea571", "07be867e"])
+@pytest.mark.parametrize("release", ["eb334267", "206d294b", "1beea571", "07be867e", "87190f58"])
 async def test_a_state_directory_keeps_its_addresses_and_imports(east, release):
     expected = json.loads((HERE / release / "state" / "expected.json").read_text())
     assert served(await east.ztunnel()) == expected["served"]
 
 
-@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize(
+    "folder", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH], ids=lambda folder: folder.name
+)
 async def test_a_snapshot_is_restored(folder, tmp_path, certificates):
     expected = json.loads((folder / "state" / "expected.json").read_text())
     east = Restored(folder / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
@@ -174,6 +178,13 @@ def test_a_snapshot_says_which_services_have_only_unready_pods():
     payloads = (each.payload for each in west.stored(0).resources if each.type_url == FEDERATED_SERVICE)
     unready = {service.name: service.pods_unready for service in map(decode_federated_service, payloads)}
     assert unready == {"cart": False, "orders": True}
+
+
+def test_a_snapshot_says_which_ports_the_pods_have():
+    (west,) = decode_snapshot((ELEVENTH / "snapshot").read_bytes()).values()
+    payloads = (each.payload for each in west.stored(0).resources if each.type_url == FEDERATED_SERVICE)
+    (orders,) = (service for service in map(decode_federated_service, payloads) if service.name == "orders")
+    assert [sorted(each.ports) for each in orders.port_sets] == [[80, 9090], [9090]]
 
 
 async def test_the_config_map_of_imports_keeps_every_field_of_its_services():

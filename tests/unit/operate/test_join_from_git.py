@@ -12,7 +12,7 @@ from peerd.operate.join.chart_objects import move_into_chart
 from peerd.operate.plan.steps import Release, Step, Upgrade, Write
 from peerd.operate.plan.tools import Tools
 from peerd.publish.link_manifests import gateway, listeners
-from tests.promises.samples import EIGHTH, NINTH, TENTH, contains
+from tests.promises.samples import EIGHTH, ELEVENTH, NINTH, TENTH, contains
 from tests.support import helm
 from tests.support.fakes.running_istio import SYSTEM, Meshes
 from tests.unit.operate.joining import ARGO, FLUX, JOIN, apart, helm_values, refusal, succeed
@@ -108,7 +108,7 @@ def test_a_repository_of_0_8_0_keeps_its_paths_and_its_objects(meshes, tool, sav
 
 
 @pytest.mark.parametrize("tool", [*TOOLS, "central"])
-@pytest.mark.parametrize("release", [NINTH, TENTH], ids=["0.9.0", "0.10.0"])
+@pytest.mark.parametrize("release", [NINTH, TENTH, ELEVENTH], ids=["0.9.0", "0.10.0", "0.11.0"])
 def test_a_repository_with_a_folder_for_each_cluster_keeps_its_paths_and_its_objects(meshes, release, tool):
     shutil.copytree(release / tool / "east", "east")
     before = read()
