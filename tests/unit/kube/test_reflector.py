@@ -364,8 +364,8 @@ async def test_an_event_that_can_never_be_read_causes_a_new_list():
         for _ in range(10):
             bench.faults.line(WATCH, lambda _line: [b"\xff\x00"])
         bench.put("b")
-        await handler.until(lambda: "b" in handler.objects)
-        assert (handler.events, handler.lists) == (["+a", "+b"], 2)
+        await handler.until(lambda: handler.lists == 2)
+        assert handler.events == ["+a", "+b"]
 
 
 @virtual
