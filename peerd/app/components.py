@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
-from peerd.app.dead_connections import DeadConnections
+from peerd.app.dead_connections import TimedDeadConnections
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
 from peerd.app.intake import Intake
@@ -120,7 +120,9 @@ class Components:
             peer_changed=self._peer_changed,
         )
         self._snapshots = self.federation.snapshots(permit, partial(self.problems.replace, "snapshot"))
-        self._dead_connections = DeadConnections(parts.clock, budget, self.federation, self.pipeline.submit)
+        self._dead_connections = TimedDeadConnections(
+            parts.clock, budget, self.federation, self.pipeline.submit
+        )
         self.paths = PeerPaths(
             parts,
             self.federation,

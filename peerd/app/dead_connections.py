@@ -1,66 +1,22 @@
-"""Makes Envoys leave connections that may be dead, in mode addon (decision D113).
-
-When a replica of our gateway goes, the Envoys of peers renew their connections, and so do ours that call
-through it. When connections to a peer have fallen silent, ours renew those that were open at that time.
-
-A replica that fails its readiness probe may just be busy, and its node still answers for its connections.
-So it counts as gone only after a minute in which another one was ready. Peers also wait for a ready replica.
-"""
+"""Gives the rules for dead connections (peering/core/dead_connections.py) their timer and their log."""
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
-from math import inf
-from typing import Protocol
+from collections.abc import Callable
 
 import structlog
 
-from peerd.derive.commit import Commit
-from peerd.limits import CONNECTION_RENEWALS, hit
 from peerd.model.changes import RenewedPartsChange
 from peerd.model.clock import Clock
-from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS
-from peerd.model.kube.meta import ObjectKey
-from peerd.model.retry import TokenBucket
-from peerd.model.routing import OWN_GATEWAY, Reason, Renewed, ReplicaState
 from peerd.model.work_budget import WorkBudget
-from peerd.peering.core.connection_renewals import RenewalCounts
+from peerd.peering.core.dead_connections import DeadConnections, Exports
 
 log = structlog.get_logger("peerd.probe")
 
 _INTERVAL = 0.25  # seconds
-_REMOVED_SECONDS = 5.0  # istiod may never tell Envoys of a shorter removal, so their connections would stay
-_REPLICAS_APART = 8.0  # seconds between the verdicts of two replicas that a path is lossy
-_BUSY_SECONDS = 60.0  # a replica may fail its readiness probe this long before it counts as gone
-_LIMIT_SECONDS = 600.0  # the period of CONNECTION_RENEWALS
-_SAME_SILENCE = 3.0  # seconds; the addresses of one gateway report one silence up to this much apart
-
-_Key = tuple[str, str]
 
 
-class Exports(Protocol):
-    """The renewals that we ask of peers."""
-
-    def renew_connections(self, delay: float, *, is_urgent: bool) -> int:
-        """Make their Envoys renew all connections after *delay* seconds. Return the number of services."""
-
-    def renewed_exports(self) -> list[str]:
-        """Return the services whose renewal must be stored for the other replicas."""
-
-    def follow_renewed_exports(self, names: Collection[str]) -> None:
-        """Receive the stored *names* of the renewed services."""
-
-
-@dataclass(slots=True)
-class _Pool:
-    """The connections of our Envoys for one hostname and peer."""
-
-    gateway: str  # the link, or OWN_GATEWAY
-    since: float
-
-
-class DeadConnections:
-    """Starts renewals, within a limit for each gateway. *emit* gives derivation each step of our Envoys."""
+class TimedDeadConnections(DeadConnections):
+    """`run` calls `tick` for as long as there is work."""
 
     def __init__(
         self,
@@ -69,148 +25,15 @@ class DeadConnections:
         exports: Exports,
         emit: Callable[[list[RenewedPartsChange]], None],
     ) -> None:
-        self._clock, self._exports, self._emit = clock, exports, emit
-        self._pools: dict[_Key, _Pool] = {}
-        self._removed_at: dict[_Key, float] = {}
-        self._counts = RenewalCounts[_Key](budget)
-        self._has_read_store = False
-        self._replicas: dict[str, ReplicaState] = {}  # of our gateway
-        self._busy_since: dict[str, float] = {}
-        self._unready: set[str] = set()  # those whose loss the peers have not been told of
         self._has_work = asyncio.Event()
-        # By gateway:
-        self._wanted: dict[str, float] = {}  # connections from before this time may be dead
-        self._renewed: dict[str, tuple[float, TokenBucket]] = {}  # the last such time, and the limit
-
-    def committed(self, commit: Commit) -> None:
-        now = self._clock.monotonic()
-        for key, gateway in commit.envoy_pools:
-            if gateway is None:
-                self._removed_at[key] = now
-                self._has_work.set()
-            else:
-                self._removed_at.pop(key, None)
-                self._pools.setdefault(key, _Pool(gateway, now)).gateway = gateway
-        self._follow_hop(commit, now)
-        if commit.gateway_replicas:
-            self._follow_replicas(commit.gateway_replicas, now)
-
-    def _follow_replicas(self, changes: Iterable[tuple[str, ReplicaState | None]], now: float) -> None:
-        had_none, one_stops = not self._has_ready_replica(), False
-        for pod, state in changes:
-            one_stops |= state is ReplicaState.STOPPING
-            self._busy_since.pop(pod, None)
-            if state is None:
-                if self._replicas.pop(pod, None) in {ReplicaState.READY, ReplicaState.BUSY}:
-                    self._wanted[OWN_GATEWAY] = now
-                    self._unready.add(pod)
-            elif state is not ReplicaState.BUSY:
-                self._replicas[pod] = state
-                if had_none:
-                    self._unready.discard(pod)  # it is back, and so are its connections
-            elif pod in self._replicas:  # otherwise it is starting, and has no connection yet
-                self._replicas[pod], self._busy_since[pod] = state, now
-        if had_none and self._unready and self._has_ready_replica():
-            self._wanted[OWN_GATEWAY] = now
-        if one_stops:  # this has no limit, because a Pod stops only once, and its drain does not wait
-            self._renew_own_gateway("a replica of our gateway stops", is_urgent=True)
-        self._has_work.set()
-
-    def _has_ready_replica(self) -> bool:
-        return ReplicaState.READY in self._replicas.values()
-
-    def _give_up_busy_replicas(self, now: float) -> None:
-        if not self._has_ready_replica():
-            self._busy_since = dict.fromkeys(self._busy_since, now)
-        elif gone := [(pod, None) for pod, since in self._busy_since.items() if now - since >= _BUSY_SECONDS]:
-            self._follow_replicas(gone, now)
-
-    def _follow_hop(self, commit: Commit, now: float) -> None:
-        """Renew connections through the local hop once more, after their hostname has left a lossy peer.
-
-        The hop may follow a slower replica than istiod does. It then leads new connections to that peer
-        again, and these stay open, because some of their packets arrive.
-        """
-        lossy = ((key, to.route) for (key, _), to in commit.routes if to and to.route.reason is Reason.LOSSY)
-        if left := {key for key, route in lossy if not route.share}:
-            pools = (key for key in self._pools_of(OWN_GATEWAY) if key[0] in left)
-            self._counts.begin(pools, now + _REPLICAS_APART, is_urgent=True)
-            self._has_work.set()
-
-    def note_silence(self, link: ObjectKey, time: float) -> None:
-        """Record that connections to a peer's gateway were silent at *time*, and that new ones work."""
-        gateway = str(link)
-        if gateway not in self._renewed or time > self._renewed[gateway][0] + _SAME_SILENCE:
-            self._wanted[gateway] = max(time, self._wanted.get(gateway, time))
-            self._has_work.set()
-
-    def to_store(self) -> Renewed:
-        pools = (key for key in self._counts.to_store() if key in self._pools)
-        return Renewed(tuple(pools), tuple(self._exports.renewed_exports()))
-
-    def follow_store(self, stored: Renewed) -> None:
-        now, at_once = self._clock.monotonic(), not self._has_read_store
-        self._has_read_store = True
-        self._counts.follow_store(stored.pools, now, at_once=at_once)
-        self._emit_parts(stored.pools if at_once else ())
-        self._exports.follow_renewed_exports(stored.exports)
-        self._has_work.set()
+        super().__init__(clock, budget, exports, emit, wake=self._has_work.set, report=_report)
 
     async def run(self) -> None:
         while await self._has_work.wait():
             await asyncio.sleep(_INTERVAL)
             self.tick()
-            if not (self._wanted or self._removed_at or self._busy_since) and self._counts.next_due() is None:
+            if self.is_idle:
                 self._has_work.clear()
-
-    def tick(self) -> None:
-        now = self._clock.monotonic()
-        self._give_up_busy_replicas(now)
-        gone = [key for key, time in self._removed_at.items() if now - time >= _REMOVED_SECONDS]
-        reset = [key for key in gone if self._counts.parts(key)]
-        for key in gone:  # Envoys have no connection left, so the count can start again
-            del self._removed_at[key]
-            self._pools.pop(key, None)
-            self._counts.forget(key)
-        self._renewed = {key: last for key, last in self._renewed.items() if not last[1].is_full(now)}
-        for gateway, time in list(self._wanted.items()):
-            self._renew_within_limit(gateway, time, now)
-        self._emit_parts([*reset, *self._counts.due(now)])
-
-    def _emit_parts(self, keys: Collection[_Key]) -> None:
-        if keys:
-            self._emit([RenewedPartsChange(key, self._counts.parts(key)) for key in keys])
-
-    def _renew_within_limit(self, gateway: str, time: float, now: float) -> None:
-        most = CONNECTION_RENEWALS.value
-        _, limit = self._renewed.get(gateway) or (time, TokenBucket(most / _LIMIT_SECONDS, most, now))
-        if limit.wait(now) > 0:
-            hit(CONNECTION_RENEWALS)
-            return
-        del self._wanted[gateway]
-        if gateway == OWN_GATEWAY:
-            names = self._renew_own_gateway("a replica of our gateway is no longer ready", is_urgent=False)
-        else:
-            names = len(pools := self._pools_of(gateway, opened_before=time))
-            self._counts.begin(pools, now, is_urgent=False)
-            _report(gateway, "open connections fell silent", names)
-        if names:
-            limit.take(now)
-            self._renewed[gateway] = time, limit
-
-    def _renew_own_gateway(self, cause: str, *, is_urgent: bool) -> int:
-        """Start the renewals for our gateway, and return for how many names."""
-        # Until the load balancer has noticed, new connections would reach the lost replica again.
-        names = len(pools := self._pools_of(OWN_GATEWAY))
-        self._counts.begin(pools, self._clock.monotonic() + DRAIN_NOTICE_SECONDS, is_urgent=is_urgent)
-        if is_urgent or (self._unready and self._has_ready_replica()):
-            self._unready.clear()
-            names += self._exports.renew_connections(DRAIN_NOTICE_SECONDS, is_urgent=is_urgent)
-        _report(OWN_GATEWAY, cause, names)
-        return names
-
-    def _pools_of(self, gateway: str, *, opened_before: float = inf) -> list[_Key]:
-        return [key for key, to in self._pools.items() if to.gateway == gateway and to.since < opened_before]
 
 
 def _report(gateway: str, cause: str, names: int) -> None:

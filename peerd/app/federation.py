@@ -273,11 +273,11 @@ class Federation:
 
     # -- commits and Gateways ----------------------------------------------------------------------------
 
-    def renew_connections(self, delay: float, *, is_urgent: bool) -> int:
-        """Make the Envoys of peers renew their connections to all our services. Return their number."""
+    def renew_connections(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:
+        """Make the Envoys of peers reconnect to all our services, or *only* some. Return their number."""
         if self._connections is None:
             return 0
-        return self._connections.exports.renew_all(delay, is_urgent=is_urgent)
+        return self._connections.exports.renew(delay, is_urgent=is_urgent, only=only)
 
     def renewed_exports(self) -> list[str]:
         return self._renewal_counts.to_store()

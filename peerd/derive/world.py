@@ -505,7 +505,7 @@ class World:
                 (key, each and without_istiod(each)) for key, each in taken["diagnostics"]
             ]
         if self._departures:
-            taken["renewals"] = list(self._departures.take())
+            taken["renewals"], taken["busy_waypoints"] = self._departures.take()
         info = dict(self._info_changes.take()).get(ONLY)
         changes: dict[str, Any] = {field: tuple(changed) for field, changed in taken.items()}
         return Commit(revision=revision, info=info, network=facts.network, **changes)

@@ -1,7 +1,7 @@
 """Keeps the resources that this cluster exports, and announces changed services once they are steady."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 import msgspec
 
@@ -233,9 +233,9 @@ class ExportAnnouncer:
             self._renewals.begin(renewals, now, is_urgent=True)
             self._send(urgent)
 
-    def renew_all(self, delay: float, *, is_urgent: bool) -> int:
-        """Return the number of services."""
-        names = self._renewals.http_services()
+    def renew(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:
+        """Renew the connections to all services, or to *only* some. Return their number."""
+        names = only or self._renewals.http_services()
         self._renewals.begin(names, self._clock.monotonic() + delay, is_urgent=is_urgent)
         self.put(())
         return len(names)

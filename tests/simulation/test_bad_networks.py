@@ -5,10 +5,10 @@ from functools import partial
 
 import pytest
 
-from peerd.app.dead_connections import DeadConnections
 from peerd.app.federation import Federation
 from peerd.derive.routing.decision import Routing
 from peerd.mirror.stored_renewals import StoredRenewals
+from peerd.peering.core.dead_connections import DeadConnections
 from peerd.probes import loss
 from peerd.probes.gateway_checks import GatewayChecks
 from tests.simulation import seeds

@@ -3,9 +3,12 @@
 A connection of a peer's Envoy stays with its gateway replica and its Pod. A Pod that terminates ends it with
 GOAWAY or `Connection: close`. A Pod that leaves its Service and lives on does not, and a gateway cannot. So
 these connections must be renewed (peerd/peering/core/connection_renewals.py).
+
+A waypoint's replica that fails its readiness probe may just be busy, and it stands before many Services.
+New connections would only add to its load, so it is reported apart (peerd/peering/core/dead_connections.py).
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
@@ -20,7 +23,8 @@ class _Backends(Record, frozen=True):
     """Where our gateways lead the tunnels for one exported Service."""
 
     services: tuple[str, ...]  # the Service itself, and those of its waypoints
-    uids: tuple[str, ...]  # of their ready workloads
+    uids: tuple[str, ...]  # of the Service's ready workloads
+    waypoint_uids: tuple[str, ...]
     groups: dict[str, str]  # the selector of each one's group, by uid
 
 
@@ -39,21 +43,35 @@ class Departures:
         self._changes = engine.output(engine.derive("backends of exports", services, self._backends))
         self._last: dict[str, _Backends] = {}
 
-    def take(self) -> Iterator[str]:
-        """Yield each export that needs new connections since the last call."""
-        for name, backends in self._changes.take():
+    def take(self) -> tuple[list[str], list[tuple[tuple[str, str], bool]]]:
+        """Return `Commit.renewals` and `Commit.busy_waypoints` for the changes since the last call."""
+        renewals: list[str] = []
+        busy: list[tuple[tuple[str, str], bool]] = []
+        for name, after in self._changes.take():
             before = self._last.pop(name, None)
-            if backends is not None:
-                self._last[name] = backends
-                if before is not None and self._leaves_connections(before, backends):
-                    yield name
+            if after is not None:
+                self._last[name] = after
+            if before is None or after is None:
+                continue
+            if self._leaves_connections(before, after):
+                renewals.append(name)
+            left = (uid for uid in before.waypoint_uids if uid not in after.waypoint_uids)
+            busy += [((name, uid), True) for uid in left if self._is_busy(uid)]
+            busy += [((name, uid), False) for uid in after.waypoint_uids if uid not in before.waypoint_uids]
+        return renewals, busy
 
     def _leaves_connections(self, before: _Backends, after: _Backends) -> bool:
         """Return whether the waypoint has changed, or a running workload has left its Service or group."""
         moves = {(group, after.groups.get(uid, group)) for uid, group in before.groups.items()}
         if any(contradicts(*move) for move in moves):
             return True
-        return before.services != after.services or any(map(self._lives_on, {*before.uids} - {*after.uids}))
+        left = {*before.uids} - {*after.uids}
+        left |= {uid for uid in {*before.waypoint_uids} - {*after.waypoint_uids} if not self._is_busy(uid)}
+        return before.services != after.services or any(map(self._lives_on, left))
+
+    def _is_busy(self, uid: str) -> bool:
+        pod = self._pods.values.get(uid)
+        return pod is not None and pod.fails_probe and not pod.terminating
 
     def _lives_on(self, uid: str) -> bool:
         """Return whether a workload may go on answering. If it is not a Pod, assume that it does."""
@@ -67,8 +85,9 @@ class Departures:
         return scoped.info.key, *self._summaries.services_of_waypoints(ctx, scoped.info)
 
     def _backends(self, ctx: Context, name: str, services: tuple[str, ...]) -> _Backends:
-        uids = tuple(uid for key in services for uid in ctx.find(self._ready, key))
-        return _Backends(services, uids, self._summaries.groups.by_workload(ctx, name))
+        of_waypoints = tuple(uid for key in services[1:] for uid in ctx.find(self._ready, key))
+        groups = self._summaries.groups.by_workload(ctx, name)
+        return _Backends(services, ctx.find(self._ready, services[0]), of_waypoints, groups)
 
 
 def _if_ready(_uid: str, workload: Workload) -> Iterable[str]:

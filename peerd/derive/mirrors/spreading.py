@@ -156,7 +156,8 @@ class Spreading:
             behind = behind._replace(generation=behind.generation + (each.waypoint.way or ""))
             for member in each.members:
                 if member.address is not None:
-                    group = replace(name, serves_locally=name.serves_locally and member.has_local_equal)
+                    alone = replace(name, serves_locally=False, local_endpoints=())
+                    group = name if member.has_local_equal else alone
                     peer = replace(each.peer, weight=member.weight).with_envoy(entry=None)
                     demand = _demand(group, settings, peer, behind._replace(pods=member.pods))
                     networks = (member.address.network(cluster),)
@@ -234,10 +235,10 @@ def _demand(
     needed = at_failover = 1
     if keeps_connections and behind.pods > 1 and _wants_spreading(peer, settings):
         needed = at_failover = behind.pods + _spare_endpoints(behind.pods)
-        if name.serves_locally and (name.plan is None or name.plan.parts.get(name.cluster)):
+        if _counts_local_pods(name):
             needed = (
                 min(behind.pods, peer.weight)
-                if peer.weight and _shares_with_local_pods(name)
+                if peer.weight and name.local_endpoints and not name.preference.scopes
                 else behind.pods
             )
     obstacle = settings.obstacle or _obstacle(name, peer, settings.owners_rules)
@@ -300,9 +301,13 @@ def _obstacle(name: NameFacts, peer: PeerAssignment, rules: Sequence[TrafficObje
     return next((f"{rule} names a network" for rule in rules if rule.names_network), "")
 
 
-def _shares_with_local_pods(name: NameFacts) -> bool:
-    """Return whether ready local Pods and peers get the hostname's requests at the same priority."""
-    return bool(name.local_endpoints) and name.serves_locally and not name.preference.scopes
+def _counts_local_pods(name: NameFacts) -> bool:
+    """Return whether our Pods get requests of the hostname, or would if their waypoint were ready.
+
+    Otherwise a busy waypoint would replace a mirrored Pod of each Service, and do so again on its return.
+    """
+    has_pods = name.serves_locally or bool(name.local_endpoints)
+    return has_pods and (name.plan is None or bool(name.plan.parts.get(name.cluster)))
 
 
 def _plain_networks(peer: PeerAssignment) -> tuple[str, ...]:

@@ -2,7 +2,7 @@
 
 An importer gives `renewed_parts` quarters of an export's endpoints another subzone, for which Envoys open new
 connections. So counting from 0 to 4 renews all, and so does counting back. The importer adds a count of its
-own for dead connections (peerd/app/dead_connections.py).
+own for dead connections (dead_connections.py).
 
 All replicas of peerd must show the same counts, or a change of the replica would renew connections too. So
 the one with the Lease stores which counts stand at 4. A count that differs from the stored one goes there

@@ -70,3 +70,30 @@ def test_each_way_in_which_a_replica_of_the_gateway_goes_is_noticed(change, stat
     west = Cluster("west", [system("west"), GATEWAY, gateway_pod()], mode=RunMode.ADDON)
     west.world.apply([change])
     assert [state for _, state in finish(west.world).gateway_replicas] == states
+
+
+def replica(**options):
+    return edited("wp-1", "10.0.2.1", labels={"app": "wp"}, **options)
+
+
+@pytest.mark.parametrize(
+    ("change", "renewals", "is_busy"),
+    [
+        (failing_its_probe(replica(ready=False)), [], True),
+        (failing_its_probe(replica(ready=False, deletionTimestamp=CREATED)), [], False),
+        (replica(ready=False), NOW, False),
+        (failing_its_probe(edited(ready=False)), NOW, False),
+    ],
+    ids=["fails its probe", "stops", "its node is lost", "a Pod behind it fails its probe"],
+)
+def test_a_busy_replica_of_a_waypoint_renews_nothing(change, renewals, is_busy):
+    guarded = ours(BY_RULE | {"istio.io/use-waypoint": "wp"}), edited(), waypoint()
+    replicas = service("wp", ports=(15008,)), replica(), pod("wp-2", "wp", "10.0.2.2")
+    west = Cluster("west", [system("west"), GATEWAY, *guarded, *replicas], mode=RunMode.ADDON)
+    west.world.apply([change])
+    commit = finish(west.world)
+    assert (list(commit.renewals), len(commit.busy_waypoints)) == (renewals, is_busy)
+    if is_busy:
+        [(key, state)] = commit.busy_waypoints
+        west.world.apply([replica()])
+        assert (key[0], state, finish(west.world).busy_waypoints) == ("shop/reviews", True, ((key, False),))

@@ -32,8 +32,8 @@ def small_steps(monkeypatch):
     monkeypatch.setattr(steps, "GROUPS_IN_STEP", 1)
 
 
-def services(labels=BY_RULE):
-    return [service(name, labels, ports=(HTTP,), selector={"app": "reviews"}) for name in NAMES]
+def services(labels=BY_RULE, **spec):
+    return [service(name, labels, ports=(HTTP,), selector={"app": "reviews"}, **spec) for name in NAMES]
 
 
 def only_in_peers(**options):
@@ -96,8 +96,8 @@ def test_steps_rewrite_no_entry_and_the_status_and_the_switch_come_with_the_last
 
 def test_a_withdrawn_permission_does_not_wait_for_steps():
     mesh = only_in_peers()
-    notes = {"peering.peerd.io/import-namespaces": "other"}
-    link = remote_gateway("west", "west", ADDRESSES["west"], annotations=notes)
+    allowed = {"peering.peerd.io/import-namespaces": "other"}
+    link = remote_gateway("west", "west", ADDRESSES["west"], annotations=allowed)
     next(each_step(mesh, [link, *verdicts(west=RECOVERING, north=FAILING)]))
     assert called(mesh) == [["north"]] * len(NAMES)
 
@@ -144,14 +144,14 @@ async def test_slow_steps_get_smaller_so_that_istiod_does_not_push_between_them(
     assert all(size * seconds < 0.1 or size < 10 for size in sizes[1:])
 
 
-def behind_waypoints():
+def behind_waypoints(count=2, **spec):
     """All clusters are alike, and grant east's waypoint."""
 
     def objects(name):
         guard = waypoint()
         (gateway,) = (tree["metadata"]["name"] for tree in guard if tree["kind"] == "Gateway")
-        shared = services(BY_RULE | {"istio.io/use-waypoint": gateway})
-        return [namespace("shop", IN_MESH), *put_all(*guard, policy(TO_SERVICE)), *shared, *pods(name)]
+        shared = services(BY_RULE | {"istio.io/use-waypoint": gateway}, **spec)
+        return [namespace("shop", IN_MESH), *put_all(*guard, policy(TO_SERVICE)), *shared, *pods(name, count)]
 
     spreads = PortOverrideChange(PortOverride())
     mesh = Addon(*objects("east"), spreads, objects=objects, of_peers={"mode": RunMode.ADDON})
@@ -187,3 +187,15 @@ def test_behind_a_waypoint_two_pods_and_one_slice_give_all_accounts_of_a_peer():
     announced = mesh.peers["west"].exports["shop/reviews"].identities
     assert len(accounts) == 2
     assert accounts == {identity.rpartition("/")[2] for identity in announced}
+
+
+@pytest.mark.parametrize("spec", [{}, {"trafficDistribution": "PreferClose"}])
+def test_our_unready_waypoint_replaces_no_mirrored_pod(spec):
+    def mirrored_pods():
+        return {key: each for key, each in mesh.east.mirrored.items() if key[1] == "pods"}
+
+    mesh = behind_waypoints(count=3, **spec)
+    before = mirrored_pods()
+    mesh.east.apply(put_all(*waypoint(ready=False)))
+    assert not mesh.east.exports["shop/reviews"].capacity
+    assert mirrored_pods() == before

@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 from structlog.testing import capture_logs
 
-from peerd.app.dead_connections import DeadConnections
+from peerd.app.dead_connections import TimedDeadConnections
 from peerd.derive.commit import Commit
 from peerd.limits import CONNECTION_RENEWALS
 from peerd.model.kube.meta import ObjectKey
@@ -21,7 +21,7 @@ POOLS = {REVIEWS: str(WEST), CART: str(WEST), ("reviews", "north"): str(NORTH), 
 class Rig:
     def __init__(self, pools=POOLS):
         self.now, self.steps, self.for_peers = 0, [], []
-        self.renewer = DeadConnections(
+        self.renewer = TimedDeadConnections(
             self,
             WorkBudget(),
             self,
@@ -33,8 +33,8 @@ class Rig:
     def monotonic(self):
         return self.now
 
-    def renew_connections(self, delay, **_):
-        self.for_peers.append(self.now + delay)
+    def renew_connections(self, delay, **options):
+        self.for_peers.append((self.now + delay, options))
         return 1
 
     def renewed_exports(self):
@@ -167,3 +167,15 @@ def test_connections_through_the_hop_are_renewed_when_all_replicas_have_left_a_l
     rig.wait(5)
     assert not rig.steps
     assert rig.renewed_within(15) == renewed
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_waypoints_replica_that_stays_unready_for_a_minute_renews_its_services_once_in_turns(returns):
+    rig, key = Rig(), ("shop/reviews", "a")
+    rig.commit(busy_waypoints={key: True})
+    rig.wait(59)
+    assert not rig.renewer.is_idle
+    rig.commit(busy_waypoints={key if returns else ("shop/reviews", "b"): False})
+    rig.wait(300)
+    assert rig.for_peers == ([] if returns else [(70, {"is_urgent": False, "only": {"shop/reviews"}})])
+    assert (rig.steps, rig.renewer.is_idle) == ([], True)
