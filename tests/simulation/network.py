@@ -233,12 +233,12 @@ class GatewayConnection:
         """The far end keeps no state here."""
 
     async def handshake(self, authority):
-        cluster, service = self._host.fabric.cluster_at(self._ip), authority.partition(".")[0]
+        cluster, (service, namespace, *_) = self._host.fabric.cluster_at(self._ip), authority.split(".")
         await self.reach_gateway()
         if (cluster, service) in self._host.fabric.unreached:
             await asyncio.sleep(_PROBE_SECONDS)
             raise ProbeError("no answer")
-        return (f"spiffe://cluster.local/ns/shop/sa/{service}-{cluster}",)
+        return (f"spiffe://cluster.local/ns/{namespace}/sa/{service}-{cluster}",)
 
 
 class SimServer:
