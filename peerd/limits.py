@@ -231,8 +231,8 @@ PROBED_SERVICES = Limit("probed_services", 10, "services/s",
     "Counts services that are suspect or broken, or whose cluster reports no failed tunnels.")
 GATEWAY_PROBES = Limit("gateway_probes", 20, "tunnels/s",
     "The services of that peer take turns, so calls leave a single broken one later.",
-    "Counts probes of single services, from all clusters together. So with n peers, each gateway gets 1/n of"
-    " it from us, after a burst of 30. A slow gateway gets one in 4 s.")
+    "Counts probes of single services, from all clusters together. A peer with n links gets 1/n of it from"
+    " us, after a burst for each namespace. A slow gateway gets one in 4 s.")
 PROBE_CONNECTIONS = Limit("probe_connections", 4, "connections/s",
     "Probes of single services wait, and a check ends after three attempts.",
     "Counts retries and new connections, after a burst of 500. Peers and services each have this budget.")

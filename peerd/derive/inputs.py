@@ -229,7 +229,7 @@ class Inputs:
         elif isinstance(change, ProbeChange):
             yield self.probes, str(change.peer), change.probed
         else:
-            yield self.reads_gateways, ONLY, change.is_complete or None
+            yield self.reads_gateways, ONLY, False if change.is_unread else change.is_complete or None
             for host in sorted(change.hosts | self.failed_hosts.values.keys()):
                 yield self.failed_hosts, host, host in change.hosts or None
 

@@ -81,6 +81,7 @@ class FailedTunnelsChange(Record, frozen=True):
 
     hosts: frozenset[str]  # the `statistics_name` of all that have failed lately
     is_complete: bool  # all gateway Pods are read
+    is_unread: bool = False  # there is one that cannot be read
 
 
 class AllocationChange(Record, frozen=True):

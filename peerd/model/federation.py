@@ -356,6 +356,8 @@ SUCCESSION_CAPABILITY = "succession"
 """A cluster lists this capability if it proves its own renewed CAs, and follows those of its peers."""
 SUSPECTS_CAPABILITY = "suspects"
 """A cluster lists this capability while it sets `suspect` for the failed tunnels of all its gateways."""
+UNREAD_CAPABILITY = "unread-gateway"
+"""A cluster lists this one instead while it cannot read a gateway, so that its peers probe slowly."""
 
 
 class PeerInfo(Record, frozen=True):
@@ -375,6 +377,7 @@ class PeerInfo(Record, frozen=True):
     draining: int = 0  # the percentage of this cluster's traffic that other clusters should take (D47)
     sidecar_port: int = 0  # the port on which its gateway forwards TLS to sidecars; 0 if there is none
     trust: Trust | None = None  # None: the cluster does not announce its roots
+    links: int = 0  # about how many it has; these clusters divide the probes of its gateway among them
 
 
 class Member(Record, frozen=True):

@@ -64,6 +64,8 @@ class ProbedLink(Record, frozen=True):
     was_silent: bool = False  # its status says that no workload behind the gateway answers
     was_lossy: bool = False  # or that the path to the gateway is lossy
     names_suspects: bool = False  # the peer tells us which services its gateways fail to reach
+    is_unread: bool = False  # it would, but it cannot read them
+    callers: int = 0  # about how many clusters probe its gateway; 0 if it does not say
     # Only for a peer on our own network:
     needs_gateway: bool = False  # some of its endpoints are reached through its gateway
     lacks_gateway: bool = False  # and our callers have no gateway that they can use

@@ -4,6 +4,7 @@ Every replica of peerd reads every gateway Pod. A gateway could push its failure
 configures it, and peers may be connected to another one.
 
 Only calls count. If a failed probe made a name suspect, it would cause more probes from all clusters.
+For the same reason, a gateway that accepts the connection but answers late still counts as readable.
 """
 
 import asyncio
@@ -25,6 +26,7 @@ log = structlog.get_logger("peerd.probe")
 READ_SECONDS = 5.0
 _SUSPECT_ROUNDS = 6  # after a host's last failure. So no caller can make its summary change often
 _MISSED_ROUNDS = 6  # in a row, before a Pod counts as unreadable. A pause of peerd costs only one
+_TIMEOUT = aiohttp.ClientTimeout(sock_connect=3.5)  # the kernel of a busy gateway still accepts at once
 _QUERY = {"usedonly": "", "filter": rf"^cluster\.[^.]+(\.{PROBE_STATISTICS})?\.upstream_rq_5xx$"}
 _SAMPLE = re.compile(rb'^(\w+)\{[^}]*\benvoy_cluster_name="([\w-]+)_\d+"[^}]*\} (\d{1,20})$', re.MULTILINE)
 _OF_PROBES = f"envoy_cluster_{PROBE_STATISTICS}_".encode()
@@ -37,7 +39,9 @@ async def read_failures(ip: str) -> Failures:
     """Ask the gateway Pod at *ip*. Raises OSError."""
     url, page = f"http://{join_address(ip, STATS_PORT)}{STATS_PATH}", bytearray()
     try:
-        async with aiohttp.request("GET", url, params=_QUERY, allow_redirects=False) as response:
+        async with aiohttp.request(
+            "GET", url, params=_QUERY, allow_redirects=False, timeout=_TIMEOUT
+        ) as response:
             if response.status != 200:
                 raise OSError(f"it answers with status {response.status}")
             async for piece in response.content.iter_any():
@@ -58,6 +62,7 @@ async def read_failures(ip: str) -> Failures:
 class _Pod:
     failures: Failures | None = None  # at the last reading
     missed: int = 0
+    late: int = 0
 
 
 class FailedTunnels:
@@ -90,6 +95,16 @@ class FailedTunnels:
         try:
             async with asyncio.timeout(READ_SECONDS):
                 failures = await self._read(ip)
+        except TimeoutError:
+            pod.late += 1
+            if pod.late == _MISSED_ROUNDS:
+                log.warning(
+                    "gateway_not_read",
+                    address=join_address(ip, STATS_PORT),
+                    problem="it answers late",
+                    fix="give the gateway more CPU time; until then, calls leave a broken service late",
+                )
+            return
         except OSError as error:
             pod.missed += 1
             if pod.missed == _MISSED_ROUNDS:
@@ -101,14 +116,14 @@ class FailedTunnels:
                 )
             return
         before = failures if pod.failures is None else pod.failures  # the first counts may be days old
-        pod.failures, pod.missed = failures, 0
+        pod.failures, pod.missed, pod.late = failures, 0, 0
         failed = [host for host, count in failures.items() if count != before.get(host, 0)]
         self._suspects |= dict.fromkeys(failed, _SUSPECT_ROUNDS)
         self._tell()
 
     def _tell(self) -> None:
-        is_complete = bool(self._pods) and all(pod.missed < _MISSED_ROUNDS for pod in self._pods.values())
-        change = FailedTunnelsChange(frozenset(self._suspects), is_complete)
+        is_unread = any(pod.missed >= _MISSED_ROUNDS for pod in self._pods.values())
+        change = FailedTunnelsChange(frozenset(self._suspects), bool(self._pods) and not is_unread, is_unread)
         if change != self._told:
             self._told = change
             self._emit([change])

@@ -1,7 +1,6 @@
 """What the checks of one link add up to: for routing (D60), for outdated links (D46) and for status."""
 
 from collections.abc import Collection, Iterable, Iterator
-from math import inf
 
 from peerd.derive.imports.health import address_text
 from peerd.model.address import Workload, parse_ip
@@ -10,6 +9,7 @@ from peerd.model.gateway_history import host_port
 from peerd.model.routing import Health, PathQuality, Probed, ProbedAddress, ProbedLink
 from peerd.probes.checks import Checks
 from peerd.probes.gateway_checks import GatewayChecks
+from peerd.probes.gateway_share import GatewayShare
 from peerd.probes.services import Group, Kind, Target
 from peerd.publish.gateway_conditions import Path, PathFacts
 
@@ -79,7 +79,7 @@ class LinkResults:
         self.targets: dict[str, Target] = {}
         self.endpoints: dict[str, Workload] = {}
         self.groups: dict[Kind, Group] = {}
-        self.asked_until = -inf  # checks of single services have used the gateway's share up to this time
+        self.share = GatewayShare()
         # From the other replicas (agreement.py). A path is named by its address, its Kind or its service.
         self._confirmed: Collection[str] = frozenset()
         self._missed_elsewhere: Collection[str] = frozenset()

@@ -19,7 +19,7 @@ SAMPLE = 20
 """If so many namespaces have stopped answering, and no other one answers, the rest need not be asked."""
 NEW_SECONDS = 30.0
 """How long a peer's gateway and ztunnels may take to learn of a service that it has announced."""
-_SKIPPED_GROUPS = 16  # at most for one check, because thousands of peers may be away
+_SKIPPED = 16  # groups or namespaces at most for one check, because thousands of peers may be away
 
 
 class Kind(Enum):
@@ -204,15 +204,17 @@ class FairQueue:
             if not namespaces:
                 del self._groups[group]
 
-    def take(self, has_room: Callable[[Group], bool]) -> tuple[Group, Target] | None:
-        """Return the next service, or None if the next few groups have no room for a check."""
-        for group in list(islice(self._groups, _SKIPPED_GROUPS)):
+    def take(
+        self, is_open: Callable[[Group], bool], has_room: Callable[[Group, str], bool]
+    ) -> tuple[Group, Target] | None:
+        """Return the next service, or None if the next few groups and namespaces have no room for a check."""
+        for group in list(islice(self._groups, _SKIPPED)):
             self._groups.move_to_end(group)
-            if has_room(group):
-                namespaces = self._groups[group]
-                namespace = next(iter(namespaces))
+            namespaces = self._groups[group]
+            for namespace in list(islice(namespaces, _SKIPPED)) if is_open(group) else ():
                 waiting = namespaces[namespace] = namespaces.pop(namespace)
-                target = waiting[0]
-                self.discard(group, target)
-                return group, target
+                if has_room(group, namespace):
+                    target = waiting[0]
+                    self.discard(group, target)
+                    return group, target
         return None

@@ -34,6 +34,7 @@ from peerd.peering.targets import Resolve
 from peerd.probes.attempts import Dialling, WorkloadCheck
 from peerd.probes.base import TUNNEL_REFUSED, Probe
 from peerd.probes.checks import Checks
+from peerd.probes.gateway_share import ATTEMPTS, GatewayShare
 from peerd.probes.pace import DirectChecks, Rate, Tasks
 from peerd.probes.results import LinkResults
 from peerd.probes.services import NEW_SECONDS, FairQueue, Group, Target
@@ -43,11 +44,11 @@ log = structlog.get_logger("peerd.probe")
 SERVICE_SECONDS = 4.0
 POD_SECONDS = 3.0  # for a whole peer on our own network, where no gateway's check notices its loss
 RESTING_SECONDS = 4.0  # between two checks among all services that nobody suspects
-_ATTEMPTS = 10  # a gateway chooses the Pod. With one bad Pod of two, one check in a thousand meets only that
 _GROUP_ATTEMPTS = 30
 _WHILE_SLOW = 3  # attempts through a slow gateway
 _AT_ONCE = 6  # checks of services in their first second. A peerd that lacks CPU time must not start more
-_GATEWAY_BURST = 30  # of GATEWAY_PROBES
+_ROUTINE = "(routine)"  # pays for all checks without a suspicion, as if it were a namespace
+_UNREAD_SECONDS = 1.0  # between two checks without a suspicion, while a peer cannot read its gateway
 _BURST = 500  # of PROBE_CONNECTIONS
 _GATEWAY_FIRST = 0.5  # seconds to wait while no address of a gateway has answered
 _START_SECONDS = 5.0  # services that arrive so soon after our start, or a peer's return, are only new to us
@@ -272,7 +273,7 @@ class WorkloadProber:
         while await self._queued.wait():
             busy_since = self._clock.monotonic()
             while any(queues):
-                await asyncio.sleep(self._for_services.budget.wait(self._clock.monotonic(), 2 * _ATTEMPTS))
+                await asyncio.sleep(self._for_services.budget.wait(self._clock.monotonic(), 2 * ATTEMPTS))
                 now = await rate.turn()
                 if now - busy_since > SERVICE_SECONDS:
                     hit(PROBED_SERVICES)
@@ -283,43 +284,60 @@ class WorkloadProber:
 
     def _start_next(self, queues: Iterable[FairQueue]) -> None:
         for queue in queues:
-            while taken := queue.take(self._has_room):
+            is_open = partial(self._is_open, is_routine=queue is self._routine)
+            while taken := queue.take(is_open, partial(self._has_room, queue)):
                 group, target = taken
                 if group.checks.answers:  # otherwise `_note` queues it again when the peer is back
-                    is_slow = self._results(group.link).is_slow_for(group, self._clock.monotonic())
-                    self._charge(group, max(self._share(), SERVICE_SECONDS * is_slow))
-                    self._tasks.start(target, partial(self._check_service, group, target))
+                    if not group.kind.is_direct:
+                        self._results(group.link).share.checked_at = self._clock.monotonic()
+                    payer = self._payer(queue, target.namespace)
+                    self._tasks.start(target, partial(self._check_service, group, target, payer))
                     return
 
-    def _has_room(self, group: Group) -> bool:
+    def _is_open(self, group: Group, *, is_routine: bool) -> bool:
         """Return whether the gateway of *group* may get another check of a single service."""
         if group.kind.is_direct or not group.checks.answers:
             return True
         link, now = self._results(group.link), self._clock.monotonic()
-        if link.asked_until > now + (0 if link.is_slow_for(group, now) else _GATEWAY_BURST * self._share()):
+        link.share.pay(now, self._attempt_seconds(link))
+        if link.is_slow_for(group, now):
+            pause = max(SERVICE_SECONDS, self._attempt_seconds(link))
+        else:
+            pause = _UNREAD_SECONDS if is_routine and link.known.is_unread else 0
+        if now < link.share.checked_at + pause:
             hit(GATEWAY_PROBES)
             return False
         return bool(link.entrances())
 
-    def _charge(self, group: Group, seconds: float) -> None:
-        """Use up *seconds* of the gateway's share."""
-        if not group.kind.is_direct:
-            link = self._results(group.link)
-            link.asked_until = max(link.asked_until, self._clock.monotonic()) + seconds
+    def _has_room(self, queue: FairQueue, group: Group, namespace: str) -> bool:
+        if group.kind.is_direct or not group.checks.answers:
+            return True
+        link = self._results(group.link)
+        has_room = link.share.has_room(self._payer(queue, namespace), self._attempt_seconds(link))
+        if not has_room:
+            hit(GATEWAY_PROBES)
+        return has_room
 
-    def _share(self) -> float:
-        """Return the seconds between two attempts at one gateway. Its peers are about as many as ours."""
-        return len(self._links) / GATEWAY_PROBES.value
+    def _payer(self, queue: FairQueue, namespace: str) -> str:
+        """Return who owes the attempts of a check. A namespace pays only for its services in trouble."""
+        return namespace if queue is self._urgent else _ROUTINE
 
-    async def _check_service(self, group: Group, target: Target) -> None:
+    def _attempt_seconds(self, link: LinkResults) -> float:
+        """Return the seconds between two attempts at a gateway. An older peer does not count its callers."""
+        return (link.known.callers or len(self._links) or 1) / GATEWAY_PROBES.value
+
+    async def _check_service(self, group: Group, target: Target, payer: str) -> None:
         began, checks = self._clock.monotonic(), target.checks or Checks()
         check = WorkloadCheck(self._for_services, group, repeat(target))
         self._running[check], is_new = began, target.is_new(began)
+        attempts = 1 if is_new or checks.health is Health.FAILING else ATTEMPTS
+        share = GatewayShare() if group.kind.is_direct else self._results(group.link).share
+        share.charge(payer, attempts)  # in advance, because many checks may fail at once
         try:
-            failure = await check.run(1 if is_new or checks.health is Health.FAILING else _ATTEMPTS)
+            failure = await check.run(attempts)
         finally:
             del self._running[check]
-            self._charge(group, max(0, check.attempts - 1) * self._share())
+            share.charge(payer, check.attempts - attempts)
         if not failure or (check.is_conclusive and not is_new):
             target.checks = checks
             if failure or checks.health is not None:
@@ -351,7 +369,7 @@ def _healths(link: LinkResults) -> dict[Group, Health | None]:
 def _attempts(group: Group) -> int:
     if group.checks.health is Health.FAILING:
         return 2  # the service that answered last, and one other
-    return min(_GROUP_ATTEMPTS, _ATTEMPTS * len(group.targets))
+    return min(_GROUP_ATTEMPTS, ATTEMPTS * len(group.targets))
 
 
 def _services_of(endpoint: Workload | None) -> list[str]:

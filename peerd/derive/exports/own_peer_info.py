@@ -6,9 +6,9 @@ because it does not come from any object that derivation reads.
 
 import msgspec
 
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
-from peerd.derive.given import Given
 from peerd.derive.imports.entrances import hbone_port, select_addresses, sidecar_port, status_addresses
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Context, Engine
@@ -19,22 +19,26 @@ from peerd.derive.problems import keyed
 from peerd.limits import TOLD_NODES
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import SUSPECTS_CAPABILITY, DataPlaneAddress, PeerInfo
+from peerd.model.federation import SUSPECTS_CAPABILITY, UNREAD_CAPABILITY, DataPlaneAddress, PeerInfo
 from peerd.model.keys import DRAINING_WEIGHT, SERVICE_TYPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, entrance_classes
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.links import LinkProblem
 
+_CAPABILITIES = {True: (SUSPECTS_CAPABILITY,), False: (UNREAD_CAPABILITY,), None: ()}
+"""By whether all gateway Pods are read. None means that there is no such Pod."""
+
 
 class OwnPeerInfo:
     """The PeerInfo of this cluster, under `ONLY`."""
 
-    def __init__(self, engine: Engine, given: Given, *, segments: Segments, nodes: NodePorts) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, *, segments: Segments, nodes: NodePorts) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._segments = segments
         self._reads_gateways = given.inputs.reads_gateways
+        self._links = engine.aggregate("number of links", (given.peers.table,), lambda *_: [(ONLY, 1)])
         own = engine.derive("east-west gateways", given.inputs.gateways, self._own_gateway)
         self.gateways = engine.index("all east-west gateways", own, lambda _key, _gateway: (ONLY,))
         # Only the Services of gateways are indexed, so that other Services cause no work here.
@@ -131,7 +135,7 @@ class OwnPeerInfo:
     def _info(self, ctx: Context, _key: str, _mesh: object) -> PeerInfo:
         mesh, segment = self._mesh.of(ctx), self._segments.of(ctx)
         gateways = self._announced(ctx)
-        first = gateways[0] if gateways else None
+        first, links = gateways[0] if gateways else None, ctx.get(self._links, ONLY)
         return PeerInfo(
             cluster=self._settings.cluster_id,
             network=mesh.network,
@@ -142,10 +146,17 @@ class OwnPeerInfo:
             addresses=tuple(address for gateway in gateways for address in self._addresses(ctx, gateway)),
             gateway_service_account="" if first is None else first.service_account,
             gateway_namespace="" if first is None else first.metadata.namespace,
-            capabilities=(SUSPECTS_CAPABILITY,) if ctx.get(self._reads_gateways, ONLY) else (),
+            capabilities=_CAPABILITIES[ctx.get(self._reads_gateways, ONLY)],
             draining=ctx.get(self.draining, ONLY) or 0,
             sidecar_port=ctx.get(self.sidecar_port, ONLY) or 0,
+            links=0 if links is None else _rounded_up(links.amount),
         )
+
+
+def _rounded_up(links: int) -> int:
+    """Add less than a quarter, so that not each new link is news to all peers."""
+    step = 1 << max(0, links.bit_length() - 3)
+    return links + -links % step
 
 
 def _gateway_of(_key: str, service: Service) -> tuple[str, ...]:

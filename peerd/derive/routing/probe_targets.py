@@ -9,7 +9,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.model.address import TunnelProtocol, Workload, WorkloadStatus
 from peerd.model.bridge import Way
-from peerd.model.federation import SUSPECTS_CAPABILITY, Freshness, PeerView, count_healthy
+from peerd.model.federation import SUSPECTS_CAPABILITY, UNREAD_CAPABILITY, Freshness, PeerView, count_healthy
 from peerd.model.record import shared
 from peerd.model.routing import Health, ProbedLink, ProbedService
 
@@ -56,11 +56,14 @@ class ProbeTargets:
 
     def _link(self, ctx: Context, _key: str, health: LinkHealth) -> ProbedLink | None:
         """Return what probes must know about a link beyond its addresses, or None if that is nothing."""
-        users = ctx.same(self._gateway_users)
+        users, view = ctx.same(self._gateway_users), ctx.same(self._views)
+        info = None if view is None else view.info
         link = ProbedLink(
             was_silent=health.was_silent,
             was_lossy=health.unprobed is Health.LOSSY,
-            names_suspects=_names_suspects(ctx.same(self._views)),
+            names_suspects=_names_suspects(view),
+            is_unread=info is not None and UNREAD_CAPABILITY in info.capabilities,
+            callers=0 if info is None else info.links,
             needs_gateway=users is not None,
             lacks_gateway=users is not None and users.amount > 0,
         )

@@ -308,6 +308,7 @@ def peer_info_payload(info: PeerInfo) -> bytes:
         version=info.version,
         draining=info.draining,
         sidecar_port=info.sidecar_port,
+        links=info.links,
         trust=None if info.trust is None else _encode_trust(info.trust),
     )
     return message.SerializeToString(deterministic=True)
@@ -334,6 +335,7 @@ def decode_peer_info(payload: bytes) -> PeerInfo:
         version=message.version,
         draining=min(100, message.draining),
         sidecar_port=message.sidecar_port if message.sidecar_port < 65_536 else 0,
+        links=message.links,
         trust=_decode_trust(message.trust) if message.HasField("trust") else None,
     )
 

@@ -1,11 +1,13 @@
 """What is probed behind a peer's gateway, and what the result for one service does."""
 
 import pytest
+from msgspec.structs import replace
 
 from peerd.model.changes import FailedTunnelsChange
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress, ProbedLink
+from peerd.peering.core.resources import decode_peer_info, peer_info_payload
 from peerd.publish.service_conditions import ROUTED
 from tests.support.builders import kube_objects
 from tests.support.rigs.clusters import pod, put, service
@@ -72,6 +74,24 @@ def test_a_failed_tunnel_makes_one_service_suspect_and_moves_no_call(host):
     assert (mesh.east.probed_links, mesh.shares()) == ({WEST: ProbedLink(names_suspects=True)}, HALVES)
     change(mesh, "west", FailedTunnelsChange(frozenset(), is_complete=False))
     assert (mesh.east.probed_links, probed(mesh)) == ({}, before)
+
+
+def test_a_peer_that_cannot_read_a_gateway_says_so():
+    mesh = Mesh(objects=two_services)
+    change(mesh, "west", FailedTunnelsChange(frozenset(), is_complete=False, is_unread=True))
+    assert mesh.east.probed_links == {WEST: ProbedLink(is_unread=True)}
+
+
+@pytest.mark.parametrize(("spokes", "told"), [(1, 1), (7, 7), (9, 10), (30, 32)])
+def test_a_hub_tells_its_spokes_about_how_many_they_are(spokes, told):
+    mesh = Mesh(objects=two_services)
+    links = (
+        kube_objects.remote_gateway(f"s{n}", f"s{n}", f"198.51.100.{n + 1}", control=15012)
+        for n in range(spokes)
+    )
+    change(mesh, "west", *(put("Gateway", tree) for tree in links))
+    info = decode_peer_info(peer_info_payload(replace(mesh.peers["west"].info, lineage="a")))
+    assert mesh.east.probed_links[WEST].callers == info.links == told
 
 
 def test_gateway_pods_are_read_only_if_no_call_can_enter_unseen():

@@ -1,25 +1,30 @@
 """What the counters of our gateways make suspect, and when peers can rely on that."""
 
 import asyncio
+import socket
 
 import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
+from structlog.testing import capture_logs
 
 from peerd.limits import GATEWAY_COUNTERS_BYTES
-from peerd.probes.failed_tunnels import FailedTunnels, read_failures
+from peerd.probes.failed_tunnels import READ_SECONDS, FailedTunnels, read_failures
 from tests.simulation.loop import run
 from tests.support.builders.identities import material
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.plain_tunnels import Pod, echo, passes
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import background
 
 
-def test_new_failures_at_any_pod_count_for_a_while_and_a_silent_pod_ends_the_promise():
+def test_new_failures_at_any_pod_count_for_a_while_and_a_closed_pod_ends_the_promise():
     pods, told = {"a": {"old": 7}, "b": {}}, []
 
     async def read(ip):
-        await asyncio.sleep(0.01 if ip in pods else 100)
+        await asyncio.sleep(0.01)
+        if ip not in pods:
+            raise OSError("Connection refused")
         return pods[ip]
 
     async def after(seconds):
@@ -44,6 +49,42 @@ def test_new_failures_at_any_pod_count_for_a_while_and_a_silent_pod_ends_the_pro
 
     run(main())
     assert len(told) == 7
+
+
+def test_a_gateway_that_answers_late_causes_no_probes_and_loses_no_failure():
+    told, delay, failures = [], 0, {}
+
+    async def read(_ip):
+        await asyncio.sleep(delay)
+        return failures
+
+    async def main():
+        nonlocal delay, failures
+        tunnels = FailedTunnels(read, told.extend)
+        tunnels.watch(["a"])
+        async with background(tunnels.run()):
+            await asyncio.sleep(6)
+            delay, failures = 6, {"web": 1}
+            await asyncio.sleep(600)
+            delay = 0
+            await asyncio.sleep(10)
+
+    with capture_logs() as logs:
+        run(main())
+    assert [(change.hosts, change.is_complete) for change in told] == [(set(), True), ({"web"}, True)]
+    assert [line["event"] for line in logs] == ["gateway_not_read"]
+
+
+async def test_a_port_that_takes_no_connection_is_no_late_answer():
+    """A full backlog drops the first packet, as a NetworkPolicy does."""
+    address = f"{address_block()}.1", 15020
+    with (
+        socket.create_server(address, backlog=0),
+        socket.create_connection(address),
+        pytest.raises(OSError, match="Connection timeout") as raised,
+    ):
+        await asyncio.wait_for(read_failures(address[0]), 10 * READ_SECONDS)
+    assert not isinstance(raised.value, TimeoutError)
 
 
 async def test_a_real_envoy_names_the_hosts_that_calls_could_not_reach_and_counts_no_probe(tmp_path):
