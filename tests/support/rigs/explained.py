@@ -71,7 +71,7 @@ class Mesh:
         self.trees = {name: [kube_objects.namespace("shop"), *each] for name, each in trees.items()}
         self.home, *self.others = trees
         self.links = {name: LinkStatus(f"istio-system/{name}", name) for name in self.others}
-        self.clusters = {}
+        self.clusters, self._trusts = {}, {}
         networks = {name: name for name in trees} | (networks or {})
         for name, each in self.trees.items():
             known = {(tree["kind"], *map(tree["metadata"].get, ("namespace", "name"))): tree for tree in each}
@@ -86,14 +86,21 @@ class Mesh:
             trust = Trust((Root("root", trust_domain=domain),), "root", listed=listed, signs=True)
             changes += [system(networks[name]), TrustChange(trust), IstiodChange(IstiodFlags(safe=True))]
             self.clusters[name] = Cluster(name, changes, mode=mode, trust_domain=domain, **self._names[name])
-            self.clusters[name].info = msgspec.structs.replace(self.clusters[name].info, trust=trust)
+            self._trusts[name] = trust
+            self._announce_trust(name)
         for number, name in enumerate(self.others, 1):
             self.clusters[self.home].apply([remote_gateway(name, networks[name], f"198.51.100.{number}")])
             self.clusters[self.home].pull(name, self.clusters[name])
+        self._announce_trust(self.home)
+
+    def _announce_trust(self, name):
+        """A running peerd adds this to each description that derivation makes, as after a new link."""
+        self.clusters[name].info = msgspec.structs.replace(self.clusters[name].info, trust=self._trusts[name])
 
     def link_back(self, name, *, ca=None):
         """Let the cluster *name* import from the first one."""
         self.clusters[name].apply([audiences.link(self.home, ca=ca, network=self.home)])
+        self._announce_trust(name)
         self.clusters[name].pull(f"istio-remote-peer-{self.home}", self.clusters[self.home])
 
     def explain(
