@@ -120,6 +120,8 @@ class GlobalServices:
             admissions=admissions,
             pairing=self.pairs.as_caller,
             routed=self.routed,
+            scoped=scoped.table,
+            hostnames=hostnames.table,
         )
         self.accepted, self.foreign_accounts = accepted, accepted.accounts
         self._named = NamedImports(given.settings, scoped.table)

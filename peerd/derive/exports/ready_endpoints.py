@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.port_order import capacity_of_port, order_of_own
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, takes_names
 from peerd.model.address import Locality, Port, Workload, WorkloadStatus
@@ -35,8 +36,8 @@ def capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[CapacityKey, in
 class ReadyEndpoints:
     """Answers for each local service, by its resource name.
 
-    A service's *main* endpoints count wherever one number must stand for all ports. Among the ready endpoints
-    that have the first served port, they are those with the most ports.
+    A service's *main* endpoints count wherever one number must stand for all ports. They are the ready ones
+    that have the first served port that is not for metrics.
     """
 
     def __init__(
@@ -68,7 +69,7 @@ class ReadyEndpoints:
         return bool(ctx.find(self._ready, (service, True)))
 
     def sets(self, ctx: Context, service: str, *, only_direct: bool = False) -> tuple[PortSet, ...]:
-        """Return the ready endpoints by their ports, the main ones first.
+        """Return the ready endpoints by their ports. Release 0.11 counts only the first set.
 
         With *only_direct*, those that accept no calls from a gateway are left out.
         """
@@ -92,12 +93,25 @@ class ReadyEndpoints:
         declared = {port.service_port for port in info.service.ports}
         return len(declared) > 1 and any(not declared <= ports for ports in self.ports(ctx, info.key))
 
+    def main_port(self, ctx: Context, service: str) -> int:
+        """Return the port that makes an endpoint a main one, or 0 if none is ready."""
+        return next(iter(self._served(ctx, service, ctx.find(self._ports, service))), 0)
+
+    def main(self, ctx: Context, service: str) -> tuple[Capacity, ...]:
+        sets = self.sets(ctx, service)
+        if len(sets) < 2:
+            return sets[0].capacity if sets else ()
+        return capacity_of_port(sets, self.main_port(ctx, service))
+
+    def _served(self, ctx: Context, service: str, kinds: Iterable[frozenset[int]]) -> list[int]:
+        """Return the ports of these *kinds* of endpoints, the main one first."""
+        info, served = ctx.get(self._services, service), frozenset[int]().union(*kinds)
+        return [port for port in (*(order_of_own(info) if info else ()), *sorted(served)) if port in served]
+
     def _main_first(self, ctx: Context, service: str, kinds: set[frozenset[int]]) -> list[frozenset[int]]:
         if len(kinds) < 2:
             return list(kinds)
-        info, served = ctx.get(self._services, service), frozenset[int]().union(*kinds)
-        declared = [port.service_port for port in info.service.ports] if info else []
-        order = [port for port in (*declared, *sorted(served)) if port in served]
+        order = self._served(ctx, service, kinds)
         return sorted(
             kinds, key=lambda has: (order[0] not in has, -len(has), [to not in has for to in order])
         )

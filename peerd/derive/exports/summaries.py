@@ -254,14 +254,19 @@ class Summaries:
             return frozenset[int]().union(*self._ready.ports(ctx, info.key))
         return frozenset(port.service_port for port in info.service.ports)
 
+    def main_ports(self, ctx: Context, info: ServiceInfo) -> frozenset[int]:
+        """Return the ports that each main endpoint of a local service has."""
+        main = self._ready.main_port(ctx, info.key)
+        kinds = self._ready.ports(ctx, info.key) if self.has_uneven_pods(ctx, info) else ()
+        return self.served_ports(ctx, info).intersection(*(ports for ports in kinds if main in ports))
+
     def by_ports(self, ctx: Context, service: str) -> tuple[PortSet, ...]:
-        """Return all healthy endpoints of a local Service by their ports, the main ones first."""
+        """Return all healthy endpoints of a local Service by their ports."""
         return self._ready.sets(ctx, service)
 
     def endpoints(self, ctx: Context, service: str) -> tuple[Capacity, ...]:
         """Return the main healthy endpoints of a local Service. *service* is the Service's resource name."""
-        sets = self.by_ports(ctx, service)
-        return sets[0].capacity if sets else ()
+        return self._ready.main(ctx, service)
 
     def count_endpoints(self, ctx: Context, service: str) -> int:
         return count_healthy(self.endpoints(ctx, service))

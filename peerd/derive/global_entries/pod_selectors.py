@@ -1,7 +1,7 @@
-"""Keeps the Pods that lack a Service's ports out of its global name, in mode addon.
+"""Keeps the Pods that lack a Service's main port out of its global name, in mode addon.
 
 istiod gives a ServiceEntry's Pods all its ports, also those whose named `targetPort` they lack. So the entry
-selects by further labels, which only the Pods with the main ports have.
+selects by further labels, which all Pods with the main port have.
 """
 
 import re
@@ -44,8 +44,8 @@ class PodSelectors:
         )
         self._shapes = engine.index(
             "shapes of their Pods",
-            given.kinds.shapes,
-            lambda _key, shape: [shape.namespace],
+            given.kinds.states,
+            lambda _key, state: [state[0].namespace],
             wanted=namespaces,
         )
         self.table = engine.derive("selectors of their entries", uneven, self._selector)
@@ -63,17 +63,27 @@ class PodSelectors:
 
     def _selector(self, ctx: Context, _key: str, scoped: ScopedService) -> PodSelector:
         info = scoped.info
-        ready = self._kinds.ready.ports(ctx, info.key)
+        states, first = (
+            ctx.find(self._shapes, info.object.namespace),
+            self._kinds.ready.main_port(ctx, info.key),
+        )
         ports = {
             shape: frozenset(port.service_port for port in pod_ports(info, shape.port_numbers()).ports)
-            for shape in ctx.find(self._shapes, info.object.namespace)
+            for shape, _ in states
             if labels.contains(dict(shape.labels), info.selector)
         }
-        main = [shape for shape in ports if ready and ready[0] <= ports[shape]]
         selector = info.selector
-        if main and not any(kind.is_machine for kind in ctx.find(self._kinds.kinds, info.key)):
-            selector = labels.freeze(dict(selector) | _only_of(main, [to for to in ports if to not in main]))
-        served = frozenset[int]().union(*ready)
+        main = {state for state in states if first in ports.get(state[0], ())}
+        if not any(kind.is_machine for kind in ctx.find(self._kinds.kinds, info.key)):
+            # A Pod that is not ready yet stays selected, unless that would let the others in.
+            for wanted in [shape for shape, _ in main], [shape for shape, is_ready in main if is_ready]:
+                others = [
+                    to
+                    for to in ports
+                    if first not in ports[to] and labels.contains(dict(to.labels), selector)
+                ]
+                selector = labels.freeze(dict(selector) | _only_of(wanted, others)) if wanted else selector
+        served = frozenset[int]().union(*self._kinds.ready.ports(ctx, info.key))
         selected = (ports[shape] for shape in ports if labels.contains(dict(shape.labels), selector))
         return PodSelector(selector, served - served.intersection(*selected))
 

@@ -15,6 +15,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.placement import EntryPlacement, EntryPlacements
 from peerd.derive.global_entries.pod_selectors import PodSelectors
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.port_order import order_of_peer
 from peerd.derive.local.protocols import of_peer
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -42,6 +43,7 @@ from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.record import Record
 
 PORT_PREFIX = "global-service-port-"  # too long for the name of a container's port
+_MOST_PORTS = 256  # that Istio's CRD allows in a ServiceEntry
 # Istiod has no PreferNetwork and no PreferRegion (decision D26). `Any` overrides the Namespace's annotation.
 _DISTRIBUTIONS = {
     "preferclose": "PreferClose",
@@ -92,6 +94,7 @@ class _EntryGroup(Record, frozen=True):
     source: str  # the kind of the local object that defines the service, or empty
     separate: tuple[str, ...] = ()  # host names that this cluster has, but some other clusters lack
     ingress_uses_waypoint: bool = False
+    has_more_ports: bool = False  # than its entries can hold
 
 
 class GlobalServiceEntries:
@@ -218,7 +221,12 @@ class GlobalServiceEntries:
         placement = self._placement.of(ctx, service, own=info is not None)
         source = "" if info is None or is_narrow(service) else info.source
         by_waypoint = info is not None and info.service.ingress_use_waypoint
-        return _EntryGroup(tuple(entries), tuple(targets), placement, source, tuple(separate), by_waypoint)
+        is_cut = any(len(to.ports) >= _MOST_PORTS for to in entries) and any(
+            len(to.name.ports) > _MOST_PORTS for to in hosts
+        )
+        return _EntryGroup(
+            tuple(entries), tuple(targets), placement, source, tuple(separate), by_waypoint, is_cut
+        )
 
     def _can_share_entry(self, ctx: Context, main: _EntryHost, other: _EntryHost) -> bool:
         """Return whether two hostnames can share a ServiceEntry, which they never do in mode addon.
@@ -263,10 +271,10 @@ class GlobalServiceEntries:
         waypoint_labels, annotations = self._waypoint_metadata(ctx, local, placement)
         # A sidecar without DNS capture listens on 0.0.0.0 for each port of an entry. On its own HBONE port,
         # which a waypoint's Service has, it refuses that update, and a new sidecar never gets ready.
-        numbered = _generated_ports(
-            self._service_ports(ctx, name, local), local, partial(self._container_port, ctx)
+        offered = [port for port in self._service_ports(ctx, name, local) if port.number != HBONE_PORT]
+        ports = _generated_ports(
+            self._that_fit(ctx, name, offered), local, partial(self._container_port, ctx)
         )
-        ports = tuple(port for port in numbered if port.number != HBONE_PORT)
         selector, address_bytes = placement.selector, self._address_bytes(ctx, local)
         if local and selector and (pods := ctx.same(self._pod_selectors.table)):
             # Peers also call the Pods that the entry leaves out. ztunnel then needs the port's number.
@@ -308,6 +316,19 @@ class GlobalServiceEntries:
             numbers = {port.service_port for port in local.service.ports}
             return [FederatedPort(number) for number in dict(local.protocols) if number in numbers]
         return name.ports
+
+    def _that_fit(
+        self, ctx: Context, name: GlobalName, ports: Sequence[FederatedPort]
+    ) -> Sequence[FederatedPort]:
+        """Return as many *ports* as Istio allows. The clusters take turns, so that none displaces another."""
+        ports = list({port.number: port for port in ports}.values())
+        if len(ports) <= _MOST_PORTS:
+            return ports
+        orders = {to.ports for to in ctx.find(self._global_services.definitions, name.key)}
+        turns = sorted((at, port) for order in orders for at, port in enumerate(order_of_peer(order)))
+        turn = {port: at for at, port in reversed(turns)}
+        ranked = sorted(ports, key=lambda to: (to.number not in name.common_ports, turn.get(to.number, 0)))
+        return ranked[:_MOST_PORTS]
 
     def _container_port(self, ctx: Context, local: ServiceInfo, number: int) -> int:
         """Return the container port that local Pods have for the service port *number*, or 0 without Pods.
@@ -372,6 +393,8 @@ class GlobalServiceEntries:
             f"{group.source}/{service}" if group.source else f"ServiceEntry/{entry.namespace}/{entry.name}"
         )
         problems = self._check_visibility(ctx, where, entry)
+        if group.has_more_ports:
+            problems.append(IstiodProblem.TooManyPorts(where, "spec.ports", entry.hosts[0], _MOST_PORTS))
         if not group.source:
             return keyed(problems)
         if group.placement.problem and group.placement.has_workload_entries:

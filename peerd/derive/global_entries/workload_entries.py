@@ -5,6 +5,8 @@ would from peerd. An entry for endpoints behind a gateway has no address, and it
 capacity. An entry on the local network stands for one Pod.
 """
 
+from itertools import islice
+
 from msgspec.structs import replace
 
 from peerd.derive import labels
@@ -24,6 +26,7 @@ from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record, shared
 
 # Only the service chooses the waypoint (decision D30), so a Namespace's label must not add a waypoint.
+_MOST_PORTS = 128  # that Istio's CRD allows in a WorkloadEntry
 _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 # An endpoint behind a gateway needs no address. But until istiod has resolved the gateway's host name, it
 # sends such endpoints to Envoys without the gateway's address. Envoy refuses all endpoints of a response if
@@ -133,7 +136,7 @@ class RemoteWorkloadEntries:
             service_account=account if namespace == workload.namespace else "",
             sidecar=workload.sidecar,
             bridged=way is Way.FROM_SIDECARS,
-            ports=tuple(sorted(different_ports.items())),
+            ports=tuple(sorted(islice(different_ports.items(), _MOST_PORTS))),
         )
         if self._has_mirrors and workload.addresses:
             # istiod may have no name for this network. For Envoys, it looks up by network whether an address
@@ -145,7 +148,7 @@ class RemoteWorkloadEntries:
     def _has_ports(self, target: EntrySelector, ports: dict[int, int], origin: _ImportFacts) -> bool:
         """Return whether a Workload with these *ports* may join a ServiceEntry, which gives it all its ports.
 
-        It may lack those that the main Pods of its peer lack. In mode addon, routing has already decided
+        It may lack those that some main Pod of its peer lacks. In mode addon, routing has already decided
         whether a peer with fewer ports gets calls.
         """
         wanted = {port.number for port in target.ports}
@@ -183,7 +186,7 @@ def _import_facts(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Im
         names,
         imported if imported.bridged else None,
         shared(service.declared_ports),
-        shared(service.main_ports),
+        shared(imported.main_ports),
     )
 
 

@@ -16,15 +16,19 @@ from peerd.derive.given import Given
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.foreign_accounts import ForeignAccounts
 from peerd.derive.imports.health import LinkHealth
+from peerd.derive.imports.main_ports import MainPorts
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
 from peerd.derive.imports.waiting_health import ImportKey, WaitingHealth
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.incremental.steps import Stepwise
 from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.port_order import capacity_of_port
+from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.alias_templates import TemplateValues, accept_aliases
 from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition
+from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.names.segments import Segments
 from peerd.model import keys
 from peerd.model.address import IPFamilies, Locality, Workload, WorkloadStatus
@@ -83,6 +87,7 @@ class Import(Record, frozen=True):
     closed_ports: tuple[int, ...] = ()  # to this cluster
     is_blocked: bool = False  # by our NetworkPolicies; set only by `Ranks.judged`
     is_last_resort: bool = False  # it has only routed Pods, and each healthy cluster comes before it
+    main_port: int = 0  # if its Pods differ in their ports, `service.capacity` has only those with this one
 
     def lacks_route(self, key: str) -> bool:
         """Return whether the peer has only routed Pods, and the name *key* has no route to them."""
@@ -93,6 +98,12 @@ class Import(Record, frozen=True):
         """Return whether the peer has closed the name with the resource name *key*."""
         closed = self.service.protection.closed
         return bool(closed) and key.partition("/")[2] in closed
+
+    @property
+    def main_ports(self) -> frozenset[int]:
+        """The ports that each Pod of `service.capacity` has."""
+        sets = (each.ports for each in self.service.port_sets if self.main_port in each.ports)
+        return self.service.declared_ports.intersection(*sets)
 
     @property
     def usable_ports(self) -> frozenset[int]:
@@ -189,6 +200,8 @@ class Imports:
         admissions: Collection[str, Admission],
         pairing: Callable[[Context, str, FederatedService], Pairing | None],
         routed: RoutedNames,
+        scoped: Collection[str, ScopedService],
+        hostnames: Collection[str, ServiceInfo],
     ) -> None:
         self._routed = routed
         self._settings = given.settings
@@ -241,6 +254,7 @@ class Imports:
         self._pairings = engine.derive(
             "pairings of waypoints", paired, lambda ctx, key, to: shared(pairing(ctx, key[0], to))
         )
+        self.main_ports = MainPorts(engine, given, scoped=scoped, hostnames=hostnames, cluster=self._cluster)
         self.table = engine.derive("imports", self._received, self._import, joined=(self._pairings,))
         self.diagnostics = engine.union(
             "problems of imports", self._links.diagnostics, self.accounts.diagnostics
@@ -329,8 +343,11 @@ class Imports:
         if key[1] in source.service_health:
             imported = msgspec.structs.replace(imported, origin=source.origin_of(key[1]))
         if service.port_sets:  # wherever one number stands for all ports, only the main endpoints count
-            counted = msgspec.structs.replace(imported.service, capacity=service.port_sets[0].capacity)
-            imported = msgspec.structs.replace(imported, service=counted)
+            port = self.main_ports.of(ctx, service)
+            counted = msgspec.structs.replace(
+                imported.service, capacity=capacity_of_port(service.port_sets, port)
+            )
+            imported = msgspec.structs.replace(imported, service=counted, main_port=port)
         if service.capacity and all(place.network != source.network for place in service.capacity):
             imported = self._in_other_networks(ctx, imported)
         if (pairing := ctx.same(self._pairings)) is not None:
@@ -348,6 +365,11 @@ class Imports:
             return imported
         direct = ctx.get(self.endpoints, key)
         return _with_bridge(imported, has_direct_pods=direct is not None and direct.amount > 0)
+
+    def _cluster(self, ctx: Context, link: str, service: FederatedService) -> str | None:
+        """Return the cluster behind a *link*, if we accept its *service*."""
+        imported = self._accept(ctx, ctx.get(self._sources, link), service)
+        return imported.origin.cluster if imported else None
 
     def _with_closed_ports(self, imported: Import) -> Import:
         """Note the ports that we cannot call. If our waypoint may go past the peer's, there are none."""
@@ -564,9 +586,8 @@ def same_description(old: Import, new: Import) -> bool:
         port_sets=new.service.port_sets,
         pods_unready=new.service.pods_unready,
     )
-    return (
-        new == msgspec.structs.replace(old, origin=origin, service=service) and old.ip_family is new.ip_family
-    )
+    alike = msgspec.structs.replace(old, origin=origin, service=service, main_port=new.main_port)
+    return new == alike and old.ip_family is new.ip_family
 
 
 def definition_of(imported: Import) -> Definition:

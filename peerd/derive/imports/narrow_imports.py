@@ -52,7 +52,11 @@ class NarrowImports:
         origin = msgspec.structs.replace(imported.origin, share=WHOLE)
         return {
             (origin.peer, each.resource_name): Import(
-                origin, f"{each.namespace}/{each.global_host}", each, each.aliases
+                origin,
+                f"{each.namespace}/{each.global_host}",
+                each,
+                each.aliases,
+                main_port=imported.main_port,
             )
             for each in _services(imported)
         }

@@ -16,6 +16,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local_weights.entries import Demand, LocalPod, Selector, entry_key, entry_labels
 from peerd.derive.local_weights.pod_weight import WeightedPeer, may_need_weight, pod_weight
+from peerd.derive.problems import some_of
 from peerd.derive.routing.assignment import NameFacts
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.tables import RoutingTables
@@ -45,6 +46,7 @@ class Demands:
     ) -> None:
         self._given, self._facts, self._merged = given, facts, tables.mixed.merged
         self._called_by_envoys, self._service_entries = called_by_envoys, service_entries
+        self._exports = tables.exports
         self._subsets, self._kinds = tables.exports.groups.subsets, tables.exports.groups.kinds
         weighted = engine.filter(
             "names with weights",
@@ -82,8 +84,8 @@ class Demands:
         ready, own = count_healthy(name.local_endpoints), weights.get(name.cluster, 0)
         if not is_flat_name and not may_need_weight(ready, own, peers):
             return None
-        host, main = key.partition("/")[2], self._given.kinds.ready.ports(ctx, info.key)[0]
-        endpoints = [to for to in ctx.find(self._endpoints, info.key) if ports_in(to, info.key) == main]
+        host, main = key.partition("/")[2], self._given.kinds.ready.main_port(ctx, info.key)
+        endpoints = [to for to in ctx.find(self._endpoints, info.key) if main in ports_in(to, info.key)]
         pods = [LocalPod(pod, to) for to in endpoints if (pod := ctx.get(self._given.inputs.pods, to.uid))]
         # A peer's weight is divided among its versions.
         versions = min(len(name.subsets), _MOST_VERSIONS) if name.has_named_subsets else 1
@@ -143,7 +145,15 @@ class Demands:
         found = ((to, next(self._obstacles(ctx, name, demand, to), "")) for to in demand.selectors)
         obstacles = dict(found)
         usable = tuple(selector for selector, obstacle in obstacles.items() if not obstacle)
-        return replace(demand, selectors=usable, obstacle=max(obstacles.values()))
+        return replace(demand, selectors=usable, obstacle=max(obstacles.values()) or self._gap(ctx, demand))
+
+    def _gap(self, ctx: Context, demand: Demand) -> str:
+        """Return why Envoys get the weight only on some ports of an ordinary name, or ""."""
+        if not demand.is_ordinary or Selector.SERVICE_ENTRY not in demand.selectors:
+            return ""
+        exports, info = self._exports, demand.service
+        ports = exports.served_ports(ctx, info) - exports.main_ports(ctx, info)
+        return f"only some of them have port {some_of(map(str, ports))}" if ports else ""
 
     def _obstacles(self, ctx: Context, name: NameFacts, demand: Demand, selector: Selector) -> Iterator[str]:
         """Yield each reason why *selector* must get no entries."""
@@ -152,8 +162,8 @@ class Demands:
                 yield "istiod has PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES=false"
         elif not all(port_name for _, port_name in demand.entry_ports):
             yield "its port has no name, which waypoints and gateways need for weights"
-        elif not _can_share_ports(demand):
-            yield "its Pods here do not all have the same ports"
+        elif not demand.is_ordinary and _has_two_targets(demand):
+            yield "its Pods here give one target port different numbers"
         harmless = (
             {demand.service.where} if selector is Selector.SERVICE else self._harmless(ctx, name, demand)
         )
@@ -244,7 +254,7 @@ def _least(name: NameFacts, peer: Import, imports: Sequence[Import]) -> int:
     return len({who for to in imports for who in to.service.identities}.union(name.hop.identities))
 
 
-def _can_share_ports(demand: Demand) -> bool:
-    """Return whether each Pod has all ports of the ServiceEntry, and for a global name the same ones."""
-    kinds = {tuple(pod.target_ports.get(number) for number, _ in demand.entry_ports) for pod in demand.pods}
-    return all(map(all, kinds)) and (demand.is_ordinary or len(kinds) <= 1)
+def _has_two_targets(demand: Demand) -> bool:
+    """Return whether the Pods disagree on the number of a target port. A ServiceEntry has only one."""
+    targets = {target for pod in demand.pods for target in pod.target_ports.items()}
+    return len(dict(targets)) < len(targets)

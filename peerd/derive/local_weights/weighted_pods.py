@@ -124,6 +124,7 @@ class WeightedPods:
         if not demand.is_ordinary:
             in_envoys = sum(of_entry) - len(demand.pods) if replaces_pods else 0
             in_ztunnels = most if demand.by_detour else in_envoys
+        targets = {target for pod in demand.pods if replaces_pods for target in pod.target_ports.items()}
         twice = min(most + len(demand.pods), sum(of_entry)) if demand.is_counted_twice else 0
         is_selected = all(key in demand.subset_keys for key, _ in demand.service.selector)
         duplicates = len(of_entry) + (sum(of_entry) if is_selected else 0) if demand.is_ordinary else 0
@@ -133,7 +134,7 @@ class WeightedPods:
             duplicates=duplicates + sum(written.get(Selector.SERVICE, ())),
             duplicates_in_subsets=duplicates,
             replaces_pods=replaces_pods,
-            target_ports=tuple(demand.pods[0].target_ports.items()) if replaces_pods else (),
+            target_ports=tuple(sorted(targets)),
             is_granted=not demand.obstacle,
             obstacle=demand.obstacle,
         )

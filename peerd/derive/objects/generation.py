@@ -126,7 +126,7 @@ class Generation:
         heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
         with_weights: tuple[Collection[str, Any], ...] = heavy, groups.heavy, weighted.hidden_entries
         needed = engine.union("ordinary names with weighted entries", *with_weights)
-        local = OrdinaryNameEntries(engine, given, self._placement, needed)
+        local = OrdinaryNameEntries(engine, given, self._placement, needed, self._tables.routing.ports.table)
         routed = RoutedEntries(engine, self._services.table, detours, assignments)
         entries = engine.union("all generated service entries", routed.table, local.table)
         self.tables += [

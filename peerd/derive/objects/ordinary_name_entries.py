@@ -18,6 +18,7 @@ from peerd.derive.names.generated_names import LOCAL, label_value, private_selec
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.port_plans import PortPlan
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
 from peerd.model.key_values import split_list
@@ -28,11 +29,20 @@ from peerd.model.routing import Reason
 
 
 class OrdinaryNameEntries:
-    """`table` and `targets` are keyed like those of `GlobalServiceEntries`, for the *needed* names."""
+    """`table` and `targets` are keyed like those of `GlobalServiceEntries`, for the *needed* names.
+
+    An entry gives each endpoint all its ports. With the *plans* of mode addon, it has those that all have.
+    """
 
     def __init__(
-        self, engine: Engine, given: GivenNames, placement: EntryPlacements, needed: Collection[str, Any]
+        self,
+        engine: Engine,
+        given: GivenNames,
+        placement: EntryPlacements,
+        needed: Collection[str, Any],
+        plans: Collection[str, PortPlan] | None = None,
     ) -> None:
+        self._plans = plans
         self._names = given.global_services.names
         self._objects = given.inputs.services
         self._hostnames = given.hostnames.table
@@ -59,18 +69,18 @@ class OrdinaryNameEntries:
         problem = AddonProblem.WeightsNeedPortName if self._is_addon else WaypointProblem.PortNeedsName
         return keyed([problem(f"Service/{entry.service}", "spec.ports", entry.hosts[0])])
 
-    def _entry(self, ctx: Context, _key: str, _needed: object) -> GeneratedServiceEntry | None:
+    def _entry(self, ctx: Context, key: str, _needed: object) -> GeneratedServiceEntry | None:
         name, info = ctx.same(self._names), ctx.same(self._hostnames)
         if name is None or info is None or info.source != SERVICE or not info.service.addresses:
             return None
         service, object_name = str(info.object), service_entry_name(name.namespace, name.name, LOCAL)
-        protocols = dict(info.protocols)
+        protocols, plan = dict(info.protocols), ctx.get(self._plans, key) if self._plans is not None else None
         ports = {
             port.service_port: GeneratedPort(
                 port.service_port, port_name, protocols.get(port.service_port, "")
             )
             for port, (port_name, _) in zip(info.service.ports, info.port_names, strict=True)
-            if port.service_port in name.common_ports
+            if port.service_port in (plan.of_each_pod if plan else name.common_ports)
         }
         is_beside_service = self._placement.of(ctx, service, own=False).namespace == name.namespace
         original = ctx.get(self._objects, service)

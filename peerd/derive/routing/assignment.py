@@ -168,7 +168,8 @@ class PeerServiceFacts(Record, frozen=True):
     uses_hop: bool  # the calls to this peer go through the hop now
     missing_family: str = ""  # the only IP family of some Envoy, if the peer's gateway has no such address
     lacking_ports: frozenset[int] = frozenset()  # only other clusters serve these (port_plans.py)
-    is_replaced: bool = False  # one of them serves all its other ports too
+    failing_ports: frozenset[int] = frozenset()  # those of them on which ztunnels would call it
+    is_replaced: bool = False  # it stands by for that reason
 
 
 class EntryAssignment(Record, frozen=True):
@@ -187,7 +188,6 @@ class ZtunnelAssignment(Record, frozen=True):
     # The local ports that the peer lacks. ztunnels would call them there too, so only Envoys get the peer.
     missing_ports: tuple[int, ...] = ()
     closed_ports: tuple[int, ...] = ()  # the same for the ports that the peer has closed to this cluster
-    failing_ports: tuple[int, ...] = ()  # the peer lacks these, but it gets calls all the same
 
     @property
     def has_all_ports(self) -> bool:
@@ -299,13 +299,12 @@ class PeerAssignment(Record, frozen=True):
 
     @property
     def locality_weights(self) -> dict[Locality, int]:
-        """The peer's weight in each of its localities, as istiod sees it on the peer's main ports."""
+        """The peer's weight in each of its localities, as istiod sees it on the main port."""
         weights: dict[Locality, int] = defaultdict(int)
         keeps_locality = self.is_direct or self.envoy.keeps_locality
-        has_workers = self.is_direct and bool(self.facts.imported.service.port_sets)
-        ports = max((len(pod.services[0].ports) for pod in self.pods), default=0) if has_workers else 0
+        main = self.facts.imported.main_port
         for pod, weight in split_weight(self.weight, self.pods, exact=True):
-            if weight and len(pod.services[0].ports) >= ports:
+            if weight and (not main or any(port.service_port == main for port in pod.services[0].ports)):
                 weights[(keeps_locality and pod.locality) or Locality()] += weight
         return weights
 

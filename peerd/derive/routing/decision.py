@@ -21,7 +21,7 @@ from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
 from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
-from peerd.derive.routing.port_plans import PortPlan, PortPlans
+from peerd.derive.routing.port_plans import Offer, Places, PortPlan, PortPlans
 from peerd.derive.routing.ranks import (
     BEST,
     BLOCKED,
@@ -79,6 +79,7 @@ class Routing:
         istiod_has_ours: Callable[[Context, str], bool],
         blocked: Collection[tuple[str, str], bool],
         distance: Callable[[Context, GlobalName, Import], int] | None,
+        places: Places | None,
     ) -> None:
         self._distance = distance
         self._has_envoys = given.settings.mode.istiod_serves_only_envoys
@@ -96,7 +97,13 @@ class Routing:
         )
         self.waypoints = PeerWaypoints(engine, given, exports, steering) if self._is_addon else None
         self.ports = PortPlans(
-            engine, given, exports=exports, steering=steering, serving=self._serving, rank=self._usable_rank
+            engine,
+            given,
+            exports=exports,
+            steering=steering,
+            serving=self._serving,
+            rank=self._usable_rank,
+            places=places,
         )
         self._own = engine.memo("our own part in names", self._compute_local_state)
         self.plans = engine.derive_many("plans of steering names", steering, self._plans)
@@ -211,10 +218,6 @@ class Routing:
         if by_ports := self._route_by_ports(plan, imported.origin.peer, reason, has_better=has_better):
             return by_ports
         share, scale = self._share_after_draining(ctx, imported, (key, rank), ranks)
-        if share < WHOLE and imported.is_direct and not self._is_addon:
-            # A drain leaves out some Pods on our network, and these may be the last ones with a port.
-            plan = ctx.get(self.ports.table, key)
-            share = WHOLE if plan and imported.origin.peer in plan.last_with_port else share
         route = Route(reason, share, scale, last=rank != BEST)
         return USUAL if route == USUAL else route
 
@@ -236,7 +239,7 @@ class Routing:
     def _route_by_ports(
         self, plan: PortPlan | None, link: str, reason: Reason, *, has_better: bool
     ) -> Route | None:
-        """Return a peer's route if a healthier cluster or one with more ports takes its calls, or None."""
+        """Return a peer's route if a healthier cluster or a missing port takes its calls, or None."""
         if has_better and (plan is None or link not in plan.needed):
             return Route(reason, 0)
         if plan is None:
@@ -256,7 +259,15 @@ class Routing:
             return False
         healthy = sum(ranks.count(ctx, key, better) for better in range(rank))
         healthy += self.local_pods(ctx, imported.service.resource_name, key)
-        return is_needed(rank, ranks.count(ctx, key, rank), healthy, self.min_ready(ctx, key))
+        uncounted = self._uncounted(ctx, key, ranks)
+        healthy -= sum(to.pods for to in uncounted if to.rank < rank)
+        pods = ranks.count(ctx, key, rank) - sum(to.pods for to in uncounted if to.rank == rank)
+        return is_needed(rank, pods, healthy, self.min_ready(ctx, key))
+
+    def _uncounted(self, ctx: Context, key: str, ranks: Ranks) -> tuple[Offer, ...]:
+        """Return the clusters that are in the sums of the *ranks*, but get no call to the main port."""
+        plan = ctx.get(self.ports.table, key) if ranks is self.ranks else None
+        return plan.uncounted if plan else ()
 
     def local_pods(self, ctx: Context, service: str, key: str) -> int:
         """Return how many ready Pods of this cluster can take the calls of a hostname."""
@@ -300,7 +311,11 @@ class Routing:
             else partial(self.unsteered_route, ranks=ranks)
         )
         routes = [(find(ctx, imported, name.service), name) for name in names]
-        used = [(route, _with_ports_of(route, name)) for route, name in routes if route.share]
+        used = [
+            (to, with_ports(name, to.only_ports) if to.only_ports else name)
+            for to, name in routes
+            if to.share
+        ]
         return used[0][0] if used else USUAL, [name for _, name in used]
 
     def _has_better(self, ctx: Context, imported: Import, key: str, rank: int, ranks: Ranks) -> bool:
@@ -338,7 +353,10 @@ class Routing:
         if share < WHOLE:
             total, taken = ctx.get(ranks.capacity, place), ctx.get(ranks.taken, place)
             untouched = local + (0 if total is None else total.amount - reduced.amount)
-            share = _weight_for_drained_share(share, untouched, 0 if taken is None else taken.amount)
+            others = [to for to in self._uncounted(ctx, place[0], ranks) if to.rank == place[1]]
+            untouched -= sum(to.pods for to in others if to.share == WHOLE)
+            lost = (taken.amount if taken else 0) - sum(to.pods * (WHOLE - to.share) for to in others)
+            share = _weight_for_drained_share(share, untouched, lost)
         return share, 1 if local else FINER
 
     def _plans(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, SteeringPlan]:
@@ -374,7 +392,8 @@ class Routing:
         balancing = global_load_balancing(self._mixed.distribution(ctx, name))
         prefers_network = balancing is not None and Scope.NETWORK in balancing.routing_preference
         served = ctx.get(names.local_ports, name.key) or ctx.get(names.ports, name.key)
-        ports = frozenset(port.service_port for port in (() if served is None else served.ports))
+        # In mode addon, no standby can get the calls of one port alone.
+        ports = frozenset(to.service_port for to in (served.ports if served and not self._is_addon else ()))
         for imported in names.imports_of(ctx, name.key):
             if imported.is_closed(name.key) or (key != name.key and not imported.replaces_waypoint):
                 continue
@@ -423,7 +442,7 @@ class Routing:
         return Reason.NO_ENDPOINTS if is_replaced else self._state_of(ctx, info, place)
 
     def is_replaced(self, ctx: Context, info: ServiceInfo, key: str) -> bool:
-        """Return whether our ready Pods do not count for a hostname, as a peer serves more ports."""
+        """Return whether our ready Pods do not count for a hostname, as only peers serve its main port."""
         if not self._is_addon or not self._exports.has_uneven_pods(ctx, info):
             return False
         plan = ctx.get(self.ports.table, key)
@@ -455,15 +474,8 @@ class Routing:
         return scoped.info if key.partition("/")[2] in {scoped.definition.host, *scoped.aliases} else None
 
 
-def without_ports(name: ServicePorts, ports: Container[int]) -> ServicePorts:
-    return ServicePorts(name.service, tuple(port for port in name.ports if port.service_port not in ports))
-
-
-def _with_ports_of(route: Route, name: ServicePorts) -> ServicePorts:
-    """Return a hostname with the ports whose calls take this *route*."""
-    if not route.only_ports:
-        return name
-    return without_ports(name, {port.service_port for port in name.ports}.difference(route.only_ports))
+def with_ports(name: ServicePorts, ports: Container[int]) -> ServicePorts:
+    return ServicePorts(name.service, tuple(port for port in name.ports if port.service_port in ports))
 
 
 def _to_routed_pods(imported: Import, key: str, route: Route) -> Route:

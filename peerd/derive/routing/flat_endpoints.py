@@ -20,7 +20,7 @@ from peerd.derive.imports.network_gateways import gateway_workload
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.problems import keyed
 from peerd.derive.routing.address_owners import AddressOwners, AddressProof, Claimant, ClaimedEndpoint
-from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.decision import Routing, with_ports
 from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
@@ -43,6 +43,7 @@ class _FlatService(Record, frozen=True):
     claimant: Claimant
     names: tuple[ServicePorts, ...]  # the local Services whose calls go to the endpoints now
     required: tuple[frozenset[int], ...]  # for each of the `names`, the ports that an endpoint must have
+    undrained: tuple[ServicePorts, ...]  # the `names` with the ports that no undrained cluster serves
     route: Route
     locality: Locality  # of the Gateway
     narrow: dict[str, tuple[str, str]] | None  # the keys of its narrow names, as `narrow_keys` returns them
@@ -118,10 +119,16 @@ class FlatEndpoints:
             claimant=shared(Claimant(AddressProof.IN_USE, created, origin.peer, origin.cluster)),
             names=tuple(names),
             required=tuple(self._required_ports(ctx, imported, name) for name in names),
+            undrained=self._undrained(ctx, names) if route.share < WHOLE else (),
             route=shared(route),
             locality=origin.locality,
             narrow=narrow_keys(imported) or None,
         )
+
+    def _undrained(self, ctx: Context, names: list[ServicePorts]) -> tuple[ServicePorts, ...]:
+        """Return what the Pods that a drain leaves out still serve: they may be the last ones with a port."""
+        plans = ((name, ctx.get(self._routing.ports.table, name.service)) for name in names)
+        return tuple(with_ports(name, plan.undrained) for name, plan in plans if plan and plan.undrained)
 
     def _required_ports(self, ctx: Context, imported: Import, name: ServicePorts) -> frozenset[int]:
         """Return the ports without which a Pod gets no calls of a hostname, because istiod cannot choose.
@@ -134,7 +141,7 @@ class FlatEndpoints:
         is_ordinary = ctx.get(self._global_services.local_ports, name.service) is not None
         chooses = is_ordinary and not ctx.same(self._routing.steered)
         ports = (port.service_port for port in name.ports if port.target_port or not chooses)
-        return imported.service.main_ports.intersection(ports)
+        return imported.main_ports.intersection(ports)
 
     def _claimed_endpoint(
         self, ctx: Context, key: tuple[str, str], workload: Workload
@@ -164,6 +171,9 @@ class FlatEndpoints:
             for name, required in zip(service.names, service.required, strict=True)
             if entry.ports and (not required or required <= {port.service_port for port in entry.ports})
         ]
+        drained = ((each, entry) for each, entry in served if not _is_used(workload, each.route))
+        spared = (_with_targets(name, entry) for each, entry in drained for name in each.undrained)
+        services += (name for name in spared if name.ports)
         first = (used or served)[0][0]
         count = first.route.weight(workload.weight)
         capacity = None if workload.capacity is None and count == 1 else count

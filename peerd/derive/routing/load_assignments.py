@@ -127,8 +127,11 @@ class LoadAssignments:
             family = self.families.missing_at(ctx, origin.peer)
             facts = PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop, family)
             if plan and (lacking := plan.lacking.get(origin.peer)):
-                facts = replace(facts, lacking_ports=lacking, is_replaced=origin.peer in plan.replaced)
+                failing, is_replaced = plan.failing[origin.peer], origin.peer in plan.replaced
+                facts = replace(facts, lacking_ports=lacking, failing_ports=failing, is_replaced=is_replaced)
             peers.append(facts)
+        if plan is not None:
+            name = replace(name, preference=replace(name.preference, main_port=plan.main))
         return assign_load(name, peers)
 
     def _name_facts(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:

@@ -11,15 +11,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
 from typing import Any
 
-from msgspec.structs import replace
-
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.global_names import Definition, GlobalName
 from peerd.derive.routing.remote_endpoints import fill_locality
-from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service, Workload, WorkloadStatus
@@ -91,9 +88,9 @@ class NearestClusters:
         if definitions is None or service is None or service.has_waypoint:
             return None  # a waypoint chooses for itself
         routes = {to.peer: to for to in ctx.same(self._unusual) or ()}
-        marked = {} if plan is None else _for_some_ports(plan)
-        if plan is None or not plan.weighted:  # weights replace the preference
-            marked |= self._farther(ctx, key, service, definitions, routes | marked)
+        if plan is not None and plan.weighted:
+            return None  # weights replace the preference
+        marked = self._farther(ctx, key, service, definitions, routes)
         return tuple(to for _, to in sorted((routes | marked).items())) if marked else None
 
     def _farther(
@@ -163,15 +160,6 @@ class NearestClusters:
                 for pods in each.capacity
             )
         )
-
-
-def _for_some_ports(plan: SteeringPlan) -> dict[str, ClusterRoute]:
-    """Return the routes of the standbys that get calls to some ports, by link."""
-    return {
-        link: replace(to, route=replace(to.route, part=None, only_ports=plan.only_ports[link]))
-        for link, to in plan.routes.items()
-        if link in plan.only_ports
-    }
 
 
 def closeness(

@@ -1,14 +1,15 @@
 """Decides what follows if the clusters of a hostname do not all serve the same ports.
 
-A cluster *serves* a port if it has a ready Pod for it. Another cluster may have a port first, or its selector
-may match workers that are ready while the other Pods are not. Most hostnames have no plan, and cost nothing.
+A cluster *serves* a port if it has a ready Pod for it. The *main port* is the first one that is not for
+metrics and that a working cluster serves. Only the clusters that serve it count. Most hostnames have no plan,
+and cost nothing.
 
-Where peerd serves the ztunnels, they choose by port. So a peer that has lost its calls to healthier clusters
-keeps the ports that these do not serve. istiod's proxies mostly cannot, so in mode addon a cluster that
-serves more ports *replaces* one that serves fewer.
+Where peerd serves the ztunnels, they choose by port, so each port goes to the healthiest clusters that serve
+it. istiod's proxies mostly cannot, so in mode addon a cluster gets all ports or none.
 """
 
-from collections.abc import Callable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -17,16 +18,19 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.port_order import order_of_peer
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import GlobalName, shared_ports
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.routing.ranks import BEST, BLOCKED
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Service
+from peerd.model.federation import Capacity, count_healthy
 from peerd.model.record import Record
 from peerd.model.routing import WHOLE
 
 _Ports = frozenset[int]
+Places = Callable[[Context, GlobalName, Import | None, Iterable[Capacity]], Mapping[Hashable, int]]
 
 
 class Offer(NamedTuple):
@@ -34,75 +38,93 @@ class Offer(NamedTuple):
 
     link: str  # empty for this cluster
     rank: int
-    declared: _Ports  # the ports of its Service
+    share: int  # what a drain leaves it
+    pods: int
     served: _Ports
-    is_reduced: bool = False  # by a drain
+    # Only in mode addon:
+    complete: _Ports = frozenset()  # the served ports on which none of its calls would fail
+    avoided: _Ports = frozenset()  # ztunnels call it on these only if it serves them
+    of_each_pod: _Ports | None = None  # the ports that all its main Pods have; None behind a gateway
+    places: Mapping[Hashable, int] = {}  # its Pods by their distance from the callers
 
 
 class PortPlan(Record, frozen=True):
     """What the ports change for one hostname. Clusters are named by their link, and ours by ""."""
 
+    main: int
+    differs: bool  # whether the clusters serve different ports now
     needed: dict[str, _Ports]  # the peers that get calls despite healthier clusters, and on which ports
-    differs: bool = False  # whether the clusters serve different ports now
-    # The partly drained peers that serve a port which no undrained cluster serves.
-    last_with_port: frozenset[str] = frozenset()
+    uncounted: tuple[Offer, ...]  # the sums of Pods have these, but they get no call to the main port
+    undrained: _Ports = frozenset()  # only partly drained peers serve these, so a drain leaves them alone
     # Only in mode addon:
-    lacking: dict[str, _Ports] = {}  # the ports that only other clusters serve
+    lacking: dict[str, _Ports] = {}  # the ports that only other clusters serve completely
+    failing: dict[str, _Ports] = {}  # those of them on which ztunnels would call it
+    of_each_pod: _Ports = frozenset()  # the ports that all main Pods on our network have
     replaced: frozenset[str] = frozenset()
     spares_envoys: bool = False  # they choose by port, so a replaced peer stands by only for ztunnels
 
 
-def plan_by_port(offers: Sequence[Offer]) -> PortPlan:
+def plan_by_port(offers: Sequence[Offer], main: int) -> PortPlan:
     """Give each port to the healthiest clusters that serve it."""
     best: dict[int, int] = {}
     for offer in sorted(offers, key=lambda offer: -offer.rank):
         best |= dict.fromkeys(offer.served, offer.rank)
     first = min(best.values(), default=BEST)
     kept = {to.link: frozenset(p for p in to.served if first < best[p] == to.rank) for to in offers}
-    differs = any(len(to.served) < len(best) for to in offers)
-    covered = {port for to in offers if not to.is_reduced for port in to.served if best[port] == to.rank}
-    last_with_port = frozenset(
-        to.link for to in offers if differs and to.is_reduced and not to.served <= covered
-    )
-    return PortPlan({link: ports for link, ports in kept.items() if ports}, differs, last_with_port)
-
-
-def _replaces(other: Offer, offer: Offer, *, is_steered: bool) -> bool:
-    """Return whether the cluster *other* takes the calls of *offer*, because it serves more ports.
-
-    Nobody may call a port yet that a cluster's Service lacks. So that alone overrules neither health nor
-    steering, and takes no calls from our own Pods.
-    """
-    if (other.served - offer.served) & offer.declared:
-        return offer.served & other.declared <= other.served and other.rank <= max(offer.rank, BLOCKED - 1)
-    return other.served > offer.served and other.rank <= offer.rank and bool(offer.link) and not is_steered
-
-
-def plan_by_cluster(offers: Sequence[Offer], *, is_steered: bool, is_ordinary: bool) -> PortPlan:
-    """Give all ports to the healthiest clusters that no other replaces."""
-    kinds = {to._replace(link="") for to in offers}  # most clusters are alike
-    replaced = frozenset(
-        to.link for to in offers if any(_replaces(by, to, is_steered=is_steered) for by in kinds)
-    )
-    if len(replaced) == len(offers):
-        replaced = frozenset()
-    first = min((to.rank for to in offers if to.link not in replaced), default=BEST)
-    called = [to for to in offers if to.link not in replaced and to.rank == first]
-    served = frozenset[int]().union(*(to.served for to in offers))
+    covered = {p for to in offers if to.share in {0, WHOLE} for p in to.served if best[p] == to.rank}
     return PortPlan(
-        needed={to.link: to.served for to in called if replaced and first != BEST},
-        differs=any(to.served != served for to in offers),
-        lacking={to.link: served - to.served for to in offers if served - to.served},
-        replaced=replaced,
-        spares_envoys=is_ordinary and not is_steered,
+        main,
+        differs=any(len(to.served) < len(best) for to in offers),
+        needed={link: ports for link, ports in kept.items() if ports},
+        uncounted=tuple(to for to in offers if main not in to.served),
+        undrained=frozenset(best.keys() - covered),
     )
+
+
+def plan_by_cluster(offers: Sequence[Offer], main: int, others: _Ports, *, spares_envoys: bool) -> PortPlan:
+    """Give all ports to the healthiest clusters that serve the *main* one. The *others* may move calls."""
+    counted = [to for to in offers if main in to.served]
+    replaced = {to.link for to in offers if main not in to.served} | _dispensable(counted, others)
+    first = min((to.rank for to in counted), default=BEST)
+    called = [to for to in counted if to.link not in replaced and to.rank == first]
+    served = frozenset[int]().union(*(to.served for to in offers))
+    gaps = [to for to in offers if served - to.complete]
+    return PortPlan(
+        main,
+        differs=any(to.served != served for to in offers),
+        needed={to.link: to.served for to in called if replaced and first != BEST},
+        uncounted=tuple(to for to in offers if to.link and to.link in replaced),
+        lacking={to.link: served - to.complete for to in gaps},
+        failing={to.link: served - to.complete - to.avoided for to in gaps},
+        of_each_pod=served.intersection(*(to.of_each_pod for to in counted if to.of_each_pod is not None)),
+        replaced=frozenset(replaced),
+        spares_envoys=spares_envoys,
+    )
+
+
+def _dispensable(offers: Sequence[Offer], ports: _Ports) -> set[str]:
+    """Return the peers that would fail calls to one of the *ports*, and whose calls others can take.
+
+    These are undrained, equally healthy and equally near, and have all ports. Their load at most doubles.
+    """
+    rivals = defaultdict[Hashable, list[tuple[Offer, int]]](list)
+    for to in offers:
+        for place, pods in to.places.items():
+            rivals[to.rank, place].append((to, pods))
+    cleared = Counter[str]()
+    for group in rivals.values():
+        wanted = ports & frozenset[int]().union(*(to.served for to, _ in group))
+        leaving = {to.link: pods for to, pods in group if to.link and wanted - to.complete - to.avoided}
+        room = sum(pods for to, pods in group if to.share == WHOLE and wanted <= to.complete)
+        cleared.update(leaving.keys() if sum(leaving.values()) <= room else ())
+    return {to.link for to in offers if 0 < cleared[to.link] == len(to.places)}
 
 
 class PortPlans:
     """Keeps a `PortPlan` in `table` for each such hostname, by `<namespace>/<host>`.
 
     *serving* returns the local service behind a hostname if its Pods can take calls. *rank* returns a peer's
-    health rank, or None if it can get no calls.
+    health rank, or None if it can get no calls. *places* is set in mode addon.
     """
 
     def __init__(
@@ -114,18 +136,17 @@ class PortPlans:
         steering: Collection[str, SteeringPolicy],
         serving: Callable[[Context, str, str], ServiceInfo | None],
         rank: Callable[[Context, Import, str], int | None],
+        places: Places | None,
     ) -> None:
         self._names = names = given.global_services
-        self._hostnames, self._is_addon = given.hostnames.table, given.settings.mode.has_mirrors
+        self._hostnames, self._places = given.hostnames.table, places
         self._exports, self._steering, self._serving, self._rank = exports, steering, serving, rank
-        imports = engine.filter(
-            "imports with uneven Pods", (names.offers,), lambda to: bool(to.service.port_sets)
-        )
         differing = engine.filter(
             "names whose ports differ", (names.names,), lambda name: len(name.common_ports) < len(name.ports)
         )
+        imports, joined = names.accepted.main_ports.uneven, (names.offers, names.taken_over)
         with_uneven_pods = (
-            engine.derive("names of such imports", imports, self._of_import, joined=(names.taken_over,)),
+            engine.derive("names of imports with uneven Pods", imports, self._of_import, joined=joined),
             engine.derive("names of our services with uneven Pods", names.scoped, self._of_service),
         )
         uneven = engine.distinct("names with uneven Pods", with_uneven_pods, lambda keys: keys)
@@ -145,8 +166,9 @@ class PortPlans:
 
         return engine.derive("services that choose by port", self.table, by_port, joined=(usual,))
 
-    def _of_import(self, ctx: Context, _key: tuple[str, str], imported: Import) -> tuple[str, ...]:
-        return self._names.all_keys(ctx, imported, ctx.same(self._names.taken_over))
+    def _of_import(self, ctx: Context, _key: tuple[str, str], _received: object) -> tuple[str, ...] | None:
+        imported = ctx.same(self._names.offers)
+        return imported and self._names.all_keys(ctx, imported, ctx.same(self._names.taken_over))
 
     def _of_service(self, ctx: Context, _key: str, scoped: ScopedService) -> tuple[str, ...] | None:
         if not self._exports.has_uneven_pods(ctx, scoped.info):
@@ -157,32 +179,58 @@ class PortPlans:
         name = ctx.same(self._names.names)
         if name is None or not name.peers:
             return None
-        local = self._serving(ctx, f"{name.namespace}/{name.name}", key)
-        ordinary = ctx.get(self._hostnames, key)
-        ports = self._ports(ctx, name, ordinary or (local if self._is_addon else None))
-        offers = [
-            Offer(
-                to.origin.peer,
-                rank,
-                ports & to.service.declared_ports,
-                ports & to.usable_ports,
-                to.origin.share < WHOLE,
+        service, ordinary = f"{name.namespace}/{name.name}", ctx.get(self._hostnames, key)
+        local, own = self._serving(ctx, service, key), self._names.accepted.main_ports.own_order(ctx, service)
+        order = own | order_of_peer(name.ports) | own
+        offers = self._offers(ctx, name, local, ordinary)
+        worst = max(BLOCKED - 1, min((to.rank for to in offers), default=BEST))
+        main = next(
+            (port for port in order if any(port in to.served for to in offers if to.rank <= worst)), 0
+        )
+        if self._places is None:
+            return plan_by_port(offers, main)
+        is_steered = (policy := ctx.same(self._steering)) is not None and (policy.binds_us or local is None)
+        others = frozenset(port for port, is_metrics in order.items() if not (is_metrics or is_steered))
+        return plan_by_cluster(offers, main, others, spares_envoys=ordinary is not None and not is_steered)
+
+    def _offers(
+        self, ctx: Context, name: GlobalName, local: ServiceInfo | None, ordinary: ServiceInfo | None
+    ) -> list[Offer]:
+        """Return the clusters that serve a port which callers can use. *ordinary* is the name's Service."""
+        decides = ordinary
+        if decides is None and self._places and (own := local or self._names.own_service(ctx, name)):
+            decides = own if self._exports.keeps_own_ports(ctx, own) else None
+        ports = frozenset(port.number for port in name.ports)
+        ports = frozenset(port.service_port for port in decides.service.ports) if decides else ports
+        named = (
+            frozenset(to.service_port for to in ordinary.service.ports if not to.target_port)
+            if ordinary
+            else None
+        )
+
+        def offer(
+            to: Import | None, rank: int, served: _Ports, main: _Ports, pods: Sequence[Capacity]
+        ) -> Offer:
+            link, share = (to.origin.peer, to.origin.share) if to else ("", WHOLE)
+            plain = Offer(link, rank, share, count_healthy(pods), ports & served)
+            if self._places is None:
+                return plain
+            # A gateway chooses by port. A global name gives each of its ports to each main Pod.
+            is_direct = to is None or to.is_direct
+            return plain._replace(
+                complete=plain.served & main if is_direct and ordinary is None else plain.served,
+                avoided=named if named and is_direct else frozenset(),
+                of_each_pod=main if is_direct else None,
+                places=self._places(ctx, name, to, pods),
             )
-            for to in self._names.imports_of(ctx, key)
-            if (rank := self._rank(ctx, to, key)) is not None
+
+        offers = [
+            offer(to, rank, to.usable_ports, to.main_ports, to.service.capacity)
+            for to in self._names.imports_of(ctx, name.key)
+            if (rank := self._rank(ctx, to, name.key)) is not None
         ]
         if local is not None:
-            declared = ports.intersection(port.service_port for port in local.service.ports)
-            offers.append(Offer("", BEST, declared, ports & self._exports.served_ports(ctx, local)))
-        if not self._is_addon:
-            return plan_by_port(offers)
-        is_steered = (policy := ctx.same(self._steering)) is not None and (policy.binds_us or local is None)
-        return plan_by_cluster(offers, is_steered=is_steered, is_ordinary=ordinary is not None)
-
-    def _ports(self, ctx: Context, name: GlobalName, local: ServiceInfo | None) -> _Ports:
-        """Return the ports that callers can use: those of the *local* service, if that decides."""
-        if local is None and self._is_addon and (own := self._names.own_service(ctx, name)):
-            local = own if self._exports.keeps_own_ports(ctx, own) else None
-        if local is None:
-            return frozenset(port.number for port in name.ports)
-        return frozenset(port.service_port for port in local.service.ports)
+            exports = self._exports
+            served, main = exports.served_ports(ctx, local), exports.main_ports(ctx, local)
+            offers.append(offer(None, BEST, served, main, exports.endpoints(ctx, local.key)))
+        return offers

@@ -39,8 +39,11 @@ def rank_of(imported: Import) -> int | None:
 
     A lower rank is better.
     """
-    rank = _undrained_rank(imported)
-    if rank is None or imported.origin.share:
+    rank = _RANK_OF_HEALTH.get(imported.health)
+    if rank is None:
+        return None
+    rank = max(rank, BLOCKED if imported.is_blocked else _DOUBTFUL if imported.is_last_resort else BEST)
+    if imported.origin.share:
         return rank
     return DRAINED if rank < DRAINED else _DRAINED_AND_FAILING
 
@@ -48,14 +51,6 @@ def rank_of(imported: Import) -> int | None:
 def is_needed(rank: int, pods: int, healthier: int, min_ready: int) -> bool:
     """Return whether the *pods* of a *rank* get calls, because the *healthier* Pods could fail under them."""
     return rank in PODS_TO_REPLACE and healthier < max(PODS_TO_REPLACE[rank] * pods, min_ready)
-
-
-def _undrained_rank(imported: Import) -> int | None:
-    """Return the rank that a peer's service would have without draining."""
-    rank = _RANK_OF_HEALTH.get(imported.health)
-    if rank is None:
-        return None
-    return max(rank, BLOCKED if imported.is_blocked else _DOUBTFUL if imported.is_last_resort else BEST)
 
 
 def stand_in_key(key: str) -> str:
@@ -170,13 +165,9 @@ class Ranks:
         return self._count(imported, rank_of(imported), self.ready(imported)) if is_reduced else ()
 
     def _taken(self, _key: tuple[str, str], imported: Import) -> _Sums:
-        """Return the capacity that draining takes from an import, by hostname and rank.
-
-        The rank is the one that the peer would have without draining.
-        """
+        """Return the capacity that a partial drain takes from an import, by hostname and rank."""
         lost = WHOLE - imported.origin.share
-        rank = _undrained_rank(imported)
-        return self._count(imported, rank, lost * self.ready(imported)) if lost else ()
+        return [(place, lost * pods) for place, pods in self._reduced(_key, imported)]
 
     def _count(self, imported: Import, rank: int | None, amount: int) -> _Sums:
         """Return *amount* under each of the import's hostnames and *rank*; nothing if it is unusable."""

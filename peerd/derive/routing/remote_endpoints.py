@@ -16,7 +16,7 @@ from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.problems import keyed
-from peerd.derive.routing.decision import Routing, without_ports
+from peerd.derive.routing.decision import Routing, with_ports
 from peerd.derive.routing.ranks import without_stand_in
 from peerd.derive.routing.waypoint_failover import StandIns
 from peerd.limits import PLACES
@@ -259,9 +259,9 @@ class RemoteEndpoints:
         build = partial(remote_workloads, imported, gateways, own_network=own, route=route, hop=hop)
         if self._has_mirrors or not imported.service.port_sets:
             return build(services)
-        workloads, declared = dict[str, Workload](), imported.service.declared_ports
+        workloads: dict[str, Workload] = {}
         for each in imported.service.port_sets:
-            served = (without_ports(name, declared - each.ports) for name in names)
+            served = (with_ports(name, each.ports) for name in names)
             workloads |= build(tuple(name for name in served if name.ports), port_set=each)
         return workloads
 

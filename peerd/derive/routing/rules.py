@@ -134,24 +134,13 @@ def _in_family_of_service(name: NameFacts, pods: tuple[Workload, ...]) -> tuple[
 
 
 def _unusable_ports(name: NameFacts, facts: PeerServiceFacts) -> ZtunnelAssignment:
-    """Return the ports that keep ztunnels from a peer: it does not serve them, or closes them.
-
-    istiod gives Envoys the endpoints of each port of a Service, but for ztunnels a peer has all ports.
-    Behind a local waypoint, no ztunnel chooses an endpoint, so nothing keeps them away. Nobody may call a
-    port yet that the peer's Service lacks, so that does not overrule steering.
-    """
-    to = facts.imported
+    """Return the ports that keep ztunnels from a peer. Behind a local waypoint, they choose no endpoint."""
     if name.has_waypoint:
-        return ZtunnelAssignment(failing_ports=() if name.is_ordinary else tuple(sorted(facts.lacking_ports)))
-    missing = set(name.ports) - to.service.served_ports
-    lacking = missing | facts.lacking_ports.difference(to.closed_ports)
-    if name.is_steered and facts.route.is_called:
-        missing &= to.service.declared_ports
-    missing = lacking if missing or facts.is_replaced else set()
+        return ZtunnelAssignment()
+    closed = facts.imported.closed_ports
     return ZtunnelAssignment(
-        missing_ports=tuple(sorted(missing)),
-        failing_ports=tuple(sorted(lacking - missing)),
-        closed_ports=tuple(port for port in name.ports if port in to.closed_ports),
+        missing_ports=tuple(sorted(facts.lacking_ports.difference(closed))) if facts.is_replaced else (),
+        closed_ports=tuple(port for port in name.ports if port in closed),
     )
 
 

@@ -41,7 +41,6 @@ class SteeringPlan(Record, frozen=True):
     # The peers that are next in line, if all candidates are behind gateways (`RemoteEndpoints.standbys`).
     standbys: frozenset[str] = frozenset()
     after_local: frozenset[str] = frozenset()  # the peers that are next in line, if we alone get calls
-    only_ports: dict[str, tuple[int, ...]] = {}  # by peer: those of a standby that no called cluster serves
 
     @property
     def parts(self) -> dict[str, float]:
@@ -81,17 +80,17 @@ def plan_steering(
     parts, short = _divide_calls(groups, steering.min_ready)
     called = [each for each in candidates if each.peer in parts]
     waiting = [each for each in candidates if each.peer not in parts]
-    # Our Pods cannot leave the name, because ztunnel looks up their named ports there when a peer calls. A
-    # port that no called cluster serves goes to those that are next in line for it.
+    # A port that no called cluster serves goes to those that are next in line for it.
     only_ports: dict[str, tuple[int, ...]] = {}
     lacking = {port for each in waiting for port in each.ports}.difference(*(to.ports for to in called))
     for port in sorted(lacking):
         serving = [each for each in waiting if port in each.ports]
         for peer in _divide_calls(_priority_groups(steering, serving), steering.min_ready)[0]:
             only_ports[peer] = *only_ports.get(peer, ()), port
-    staying = {each.peer for each in waiting if not each.peer} | only_ports.keys()
+    # Our Pods cannot leave the name, because ztunnel looks up their named ports there when a peer calls.
+    staying = {each.peer for each in waiting if not each.peer}
     behind = [each for each in waiting if not each.near] if all(each.near for each in called) else []
-    weighted = not _needs_no_weights(called, groups[0]) or bool(staying - {each.peer for each in behind})
+    weighted = not _needs_no_weights(called, groups[0]) or bool(staying)
     if not weighted:
         # Callers prefer our network, so the next clusters can already be endpoints without getting calls.
         staying |= _divide_calls(_priority_groups(steering, behind), steering.min_ready)[0].keys()
@@ -104,7 +103,9 @@ def plan_steering(
     for each in waiting:
         reason = Reason.NO_WEIGHT if groups[0].weights else Reason.STANDBY
         routes[each.peer] = _route(each, reason, WHOLE if each.peer in staying else 0, 0)
-    plan = SteeringPlan(service, author, routes, weighted, only_ports=only_ports)
+        if each.peer and (ports := only_ports.get(each.peer)):
+            routes[each.peer] = _route(each, reason, WHOLE, None, ports)
+    plan = SteeringPlan(service, author, routes, weighted)
     next_in_line = frozenset(_divide_calls(_priority_groups(steering, waiting), steering.min_ready)[0])
     if all(each.behind_gateway for each in candidates):
         return msgspec.structs.replace(plan, standbys=next_in_line)
@@ -178,7 +179,9 @@ def _needs_no_weights(called: Sequence[SteeringCandidate], first: _PriorityGroup
     return is_one_pool and all(each.undrained == WHOLE for each in called)
 
 
-def _route(candidate: SteeringCandidate, reason: Reason, share: int, part: float | None) -> ClusterRoute:
+def _route(
+    candidate: SteeringCandidate, reason: Reason, share: int, part: float | None, ports: tuple[int, ...] = ()
+) -> ClusterRoute:
     """Return a cluster's route with the *reason*, *share* and fraction that the annotations give it.
 
     A fault or draining says more than the annotations do, so it stays the reason.
@@ -186,5 +189,5 @@ def _route(candidate: SteeringCandidate, reason: Reason, share: int, part: float
     usual = candidate.usual
     if usual.reason is not Reason.SERVING:
         reason = usual.reason
-    route = msgspec.structs.replace(usual, reason=reason, share=share, scale=1, part=part)
+    route = msgspec.structs.replace(usual, reason=reason, share=share, scale=1, part=part, only_ports=ports)
     return ClusterRoute(candidate.cluster, candidate.peer, route)

@@ -56,6 +56,7 @@ class RoutingTables:
             istiod_has_ours=istiod_has_ours,
             blocked=self.outbound.blocked,
             distance=self.preferences.distance if given.settings.mode.has_mirrors else None,
+            places=self.preferences.places if given.settings.mode.has_mirrors else None,
         )
         calling_back = grants = None
         if given.settings.mode.has_mirrors:

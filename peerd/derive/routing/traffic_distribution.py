@@ -6,7 +6,7 @@ regions, and their zone if they have only one.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -23,7 +23,7 @@ from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope
-from peerd.model.federation import count_healthy
+from peerd.model.federation import Capacity, count_healthy
 from peerd.model.keys import DISTRIBUTION
 from peerd.model.record import Record, shared
 
@@ -38,7 +38,7 @@ class Preference(Record, frozen=True):
     zones: tuple[Locality, ...] = ()  # of our nodes
     waypoints: tuple[Locality, ...] = ()  # the places of our waypoint's Pods, if the name has one
     stays_on_node: bool = False
-    ports: tuple[int, ...] = ()  # the only ones that callers can use, if this is a local Service's name
+    main_port: int = 0  # set if the clusters differ in their ports
 
     @property
     def callers(self) -> tuple[Locality, ...]:
@@ -77,6 +77,22 @@ class Preferences:
         )
         return _local_closeness(preference) - _closeness(to, preference) if preference.scopes else 0
 
+    def places(
+        self, ctx: Context, name: GlobalName, to: Import | None, pods: Iterable[Capacity]
+    ) -> dict[Hashable, int]:
+        """Count the *pods* of a peer, or ours, by place. Those of one place share the same callers."""
+        info, mixed = ctx.get(self._hostnames, name.key), ctx.get(self._mixed.table, name.key)
+        own = info if info and info.source == SERVICE else None
+        levels = self.of(ctx, name, own, None, is_mixed=mixed is not None).levels
+        is_apart = levels or (to and mixed and mixed.needs_gateway)  # a detour leads only to gateways
+        if not is_apart or (to and not to.is_direct):
+            return {self.distance(ctx, name, to) if to else 0: count_healthy(pods)}
+        places = Counter[Hashable]()
+        for each in pods:
+            at = fill_locality(each.locality, to.origin.locality) if to else each.locality
+            places[(at.region, at.zone) if levels > 1 else ()] += each.healthy
+        return places
+
     def of(
         self,
         ctx: Context,
@@ -107,8 +123,7 @@ class Preferences:
             scopes = ()
         services = self._exports.services_of_waypoints(ctx, own) if own and levels else ()
         localities = tuple(pods.locality for key in services for pods in self._exports.endpoints(ctx, key))
-        ports = tuple(port.service_port for port in own.service.ports) if own and own.key == name.key else ()
-        return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), localities, ports=ports))
+        return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), localities))
 
 
 def matching_levels(locality: Locality, caller: Locality) -> int:
@@ -134,7 +149,7 @@ def lower_priority_peers(peers: Sequence[Import], preference: Preference) -> dic
     return {
         far.origin.peer: closeness
         for closeness, far in ranked
-        if any(other > closeness and _can_replace(near, far, preference.ports) for other, near in ranked)
+        if any(other > closeness and _can_replace(near, far, preference.main_port) for other, near in ranked)
     }
 
 
@@ -202,16 +217,14 @@ def is_usable(to: Import) -> bool:
     return bool(count_healthy(to.service.capacity)) and fits_mirror(to)
 
 
-def _can_replace(near: Import, far: Import, ports: tuple[int, ...]) -> bool:
+def _can_replace(near: Import, far: Import, main_port: int) -> bool:
     """Return whether the peer *near* can take all calls of the peer *far*.
 
-    No port and no kind of caller may lose its last path. If *ports* are given, no other port counts.
+    Neither the main port nor a kind of caller may lose its last path, and *near* must close no other port.
     """
     return (
         is_usable(near)
-        and near.usable_ports.issuperset(
-            port for port in far.service.served_ports if not ports or port in ports
-        )
+        and far.usable_ports.intersection((main_port, *near.closed_ports)) <= near.usable_ports
         and not near.refusal_of_envoys
         and near.bridged is far.bridged
         and bool(count_healthy(near.service.sidecars) or not count_healthy(far.service.sidecars))

@@ -146,7 +146,7 @@ class AddonProblem(Area):
     PodsLackPort = Warn[str, str](
         "calls to {host} can fail on port {ports}, because istiod also sends them to selected Pods that lack"
         " the targetPort",
-        "give the Pods that have all ports a label of their own, or narrow the Service's selector",
+        "give that port a Service of its own; for the main port, a label of its Pods is enough",
     )
     CallsStayOnNode = Error[str](
         "internalTrafficPolicy keeps calls on the caller's node, but only {clusters} has a ready Pod",

@@ -89,6 +89,10 @@ class IstiodProblem(Area):
         "a ServiceEntry has no such field: the global name only prefers endpoints on the same node",
         "use the ordinary name to stay on the node",
     )
+    TooManyPorts = Warn[str, int](
+        "{host} lacks some ports of its clusters, because Istio allows a ServiceEntry only {most}",
+        "list the ports that callers need first, or move the others to a second Service",
+    )
     GlobalNameHidden = Warn[str, str, str, str](
         "{callers} can call {host}: istiod's mesh configuration sets visibility {visibility}",
         "add a policy that makes ServiceEntries of namespace {namespace} PUBLIC",

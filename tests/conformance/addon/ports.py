@@ -3,6 +3,8 @@
 from peerd.model.routing import Health
 from tests.support.builders.drafts import EAST
 
+_METRICS = 9090
+
 
 class PortWishes:
     """Judges the calls from east to each port of one name of the Service `app` in *draft*."""
@@ -18,6 +20,10 @@ class PortWishes:
             if (served := {port for port in ports if draft.serving(site, "app", port)})
         }
         self._is_steered = any("peerd.io" in key for key in services[EAST]["metadata"].get("annotations", {}))
+        self._has_distance = any(
+            "distribution" in key and text != "Any"
+            for key, text in services[EAST]["metadata"].get("annotations", {}).items()
+        )
         self._has_waypoint = "waypoint" in draft.services[EAST]
         self._has_ours = self._is_ordinary or self._has_waypoint or bool(draft.selected(EAST, "app"))
         self._ports = self._declared[EAST] if self._has_ours else set().union(*self._declared.values())
@@ -30,10 +36,18 @@ class PortWishes:
 
     @property
     def may_move_port_80(self):
-        """Whether its calls may leave a cluster that lacks another port, or go to workers with a warning."""
-        having = {frozenset(ports & self._ports) for ports in self._served.values() if 80 in ports}
+        """Whether its calls may leave a peer that lacks another port, or go to workers with a warning.
+
+        Metrics move no call, and no port does so under steering or where an Envoy chooses.
+        """
+        having = [ports & self._ports - {_METRICS} for ports in self._served.values() if 80 in ports]
+        may_move = not self._is_steered and not (self._is_ordinary and self._has_waypoint)
         has_workers_alone = any(80 not in ports for ports in self._served.values())
-        return len(having) > 1 or (has_workers_alone and not self._works(80)) or self._calls_our_workers()
+        return (
+            (may_move and any(ports != having[0] for ports in having))
+            or (has_workers_alone and not self._works(80))
+            or self._calls_our_workers()
+        )
 
     def faults(self, callers):
         """Yield each port whose calls fail, although a working cluster serves it."""
@@ -74,13 +88,20 @@ class PortWishes:
             failing = failing - {"Pods of east"}
         if not failing:
             return True
-        # A port that a cluster's Service lacks overrules neither steering, nor health, nor a drain.
-        is_well = any(
-            port in ports and self._mesh.health.get(site, Health.GOOD) is Health.GOOD
-            and self._mesh.drained.get(site) != 100
-            and all(others <= ports for others in self._served.values())
-            for site, ports in self._served.items()
-        )  # fmt: skip
-        is_new = any(port not in ports for ports in self._declared.values())
-        is_reported = {"DefinitionsDiffer", "PortNotInAllPeers"} & {*self._problems}
-        return is_new and (self._is_steered or not is_well) and bool(is_reported)
+        is_reported = {"DefinitionsDiffer", "PortNotInAllPeers", "PodsLackPort", "PortNotReady"} & {
+            *self._problems
+        }
+        is_uneven = any(port not in ports for ports in self._served.values())
+        return port != 80 and is_uneven and bool(is_reported) and not self._must_move(port)
+
+    def _must_move(self, port):
+        """Whether nothing keeps the calls of a *port* with the peers that lack it."""
+        if port == _METRICS or self._is_steered or self._has_distance or not self._is_ordinary:
+            return False
+        pods = {site: len(self._draft.serving(site, "app", 80)) for site in self._served}
+        is_well = all(
+            self._mesh.health.get(site, Health.GOOD) is Health.GOOD and not self._mesh.drained.get(site)
+            for site in pods
+        )
+        room = sum(count for site, count in pods.items() if port in self._served[site])
+        return is_well and 2 * room >= sum(pods.values()) > 0

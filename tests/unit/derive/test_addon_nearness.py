@@ -91,11 +91,12 @@ def test_envoys_with_outlier_detection_keep_the_farther_peer():
     assert mesh.of_envoys()["north"]
 
 
-def test_a_farther_peer_stays_for_a_port_that_the_nearer_lacks():
+def test_a_port_that_the_nearer_peer_lacks_sends_no_call_farther_and_is_reported():
     wide = ours(ports=(HTTP, {"name": "admin", "port": 81}), annotations={DISTRIBUTION: "PreferClose"})
     mesh = preferring("PreferClose", IN_WEST, wide)
     change(mesh, "north", wide)
-    assert "north" in mesh.percent()
+    assert mesh.percent() == {"west": 100}
+    assert "PortNotInAllPeers" in mesh.east.codes("Service/shop/reviews")
 
 
 def test_an_order_of_fail_over_comes_first():

@@ -94,7 +94,7 @@ def test_connections_move_to_clusters_that_are_not_drained():
     mesh.drain("north", "50")
     assert mesh.shares == pytest.approx({"west": 0.3, "north": 0.15, "south": 0.55}, abs=0.01)
     mesh.drain("north", "100")
-    assert mesh.shares == pytest.approx({"west": 0.3, "south": 0.7}, abs=0.01)
+    assert mesh.shares == pytest.approx({"west": 0.6 * 5 / 7, "south": 4 / 7}, abs=0.01)
     mesh.drain("south", "40")
     assert mesh.shares == pytest.approx({"west": 5 / 7, "south": 2 / 7}, abs=0.01)
 

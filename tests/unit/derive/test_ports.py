@@ -1,76 +1,18 @@
 """A port is served only by the Pods that have it, and a global name has the ports of all clusters."""
 
-from collections import Counter
-
 import pytest
 from msgspec.structs import replace
 
 from peerd.model.changes import ImportChange
 from peerd.model.kube.meta import ObjectKey
-from tests.support.builders import kube_objects
-from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
-from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon, for_ztunnels
-from tests.support.rigs.clusters import put, service
-from tests.support.rigs.routing import GLOBAL, HOST, RECOVERING, SERVICE, Mesh, change, notes
+from tests.support.rigs.addon import ORDINARY, Addon
+from tests.support.rigs.clusters import service
+from tests.support.rigs.routing import HOST, RECOVERING, SERVICE, Mesh, change
+from tests.support.rigs.uneven_pods import ENTRY, NEW, SHARED, WEB, chart, mesh_in, percent, web, workers
 
-WEB = {"name": "http", "port": 80, "targetPort": "http"}
-METRICS = {"name": "http-metrics", "port": 9090, "targetPort": "metrics"}
-NEW = {"name": "grpc", "port": 9000}
-SHARED = GLOBAL | BY_RULE
-ENTRY = "ServiceEntry/shop/autogen.shop.reviews"
 both_modes = pytest.mark.parametrize("mode", [Mesh, Addon])
 both_names = pytest.mark.parametrize("host", [ORDINARY, HOST])
 both_networks = pytest.mark.parametrize("flat", [False, True])
-
-
-def members(cluster, role, count, ports, *, ready=True, labels=None):
-    for number in range(count):
-        address = f"10.{ord(cluster[0])}.{len(role)}.{number + 1}"
-        tree = kube_objects.pod(f"{role}-{number}", "reviews", address, node="", ready=ready, ports=ports)
-        tree["metadata"]["labels"] |= {"component": role} if labels is None else labels
-        yield put("Pod", tree)
-
-
-def web(cluster, count=1, **options):
-    return [*members(cluster, "web", count, {"http": 8080, "metrics": 9090}, **options)]
-
-
-def workers(cluster, count=2, **options):
-    return [*members(cluster, "worker", count, {"metrics": 9090}, **options)]
-
-
-def chart(cluster, webs=1, others=2, *, ports=(WEB, METRICS), **steering):
-    own = service("reviews", SHARED, ports=ports, annotations=notes(**steering))
-    return [own, *web(cluster, webs), *workers(cluster, others)]
-
-
-def mesh_in(mode, east, objects=chart, **options):
-    return (
-        Addon(*east, objects=objects, **options) if mode is Addon else Mesh(east, objects=objects, **options)
-    )
-
-
-def targets(mesh, host, port):
-    records = for_ztunnels(mesh.east) if isinstance(mesh, Addon) else mesh.east.addresses
-    try:
-        return Ztunnel(records.values()).request(Client(mesh.network("east"), cluster="east"), host, port)
-    except RefusedError:
-        return []
-
-
-def percent(mesh, host, port=80):
-    """Return each cluster's share. The calls that a ztunnel itself leads to a worker are counted apart."""
-    shares = Counter()
-    for to in targets(mesh, host, port):
-        workload = to.workload
-        if workload.addresses:
-            cluster = {ord(name[0]): name for name in ("east", "west", "north")}[workload.addresses[0][1]]
-            shares["a worker" if port == 80 and workload.addresses[0][2] == len("worker") else cluster] += (
-                to.share
-            )
-        else:
-            shares[workload.network.removeprefix("peerd.")] += to.share
-    return {name: round(100 * share) for name, share in shares.items() if share > 0.002}
 
 
 @both_modes

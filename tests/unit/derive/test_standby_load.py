@@ -10,6 +10,7 @@ from tests.support.rigs.clusters import put, put_all
 from tests.support.rigs.routing import FAILING, RECOVERING, SERVICE, change, notes, pods, scale
 
 WITH_METRICS = HTTP, {"name": "http-metrics", "port": 9090}
+WITH_GRPC = HTTP, {"name": "grpc", "port": 9090}
 everywhere = pytest.mark.parametrize("flat", [False, True])
 
 
@@ -27,13 +28,18 @@ def warnings(mesh):
 @everywhere
 @pytest.mark.provokes("LargerPeerStandsBy")
 def test_a_new_port_moves_no_call_of_envoys_and_the_status_names_it_for_ztunnels(flat):
-    mesh = one_here_and_six_in_west(ours(ports=WITH_METRICS), flat=flat)
+    mesh = one_here_and_six_in_west(ours(ports=WITH_GRPC), flat=flat)
+    assert (mesh.percent(), warnings(mesh)) == ({"east": 14, "west": 86}, [])
+    assert Reported("PortNotInAllPeers", "9090") in mesh.east.problems(SERVICE)
+    scale(mesh, "east", 6)
     assert (mesh.of_envoys(), mesh.of_envoys(port=9090), mesh.percent()) == ({"west": 6}, {}, {"east": 100})
     conditions = service_conditions("east", [mesh.east.federation[f"shop/{ORDINARY}"]], {})
     assert "lacks port 9090" in next(each.message for each in conditions if each.type.endswith("Routed"))
-    assert warnings(mesh) == [Reported("LargerPeerStandsBy", "at least 4 times", "west")]
-    change(mesh, "west", ours(ports=WITH_METRICS))
-    assert (mesh.percent(), warnings(mesh)) == ({"east": 14, "west": 86}, [])
+    change(mesh, "north", ours(ports=WITH_GRPC), *pods("north", 5))
+    scale(mesh, "east", 1)
+    assert warnings(mesh) == [Reported("LargerPeerStandsBy", "more than", "west")]
+    change(mesh, "west", ours(ports=WITH_GRPC))
+    assert (mesh.percent(), warnings(mesh)) == ({"east": 8, "west": 50, "north": 42}, [])
 
 
 @everywhere

@@ -1,0 +1,61 @@
+"""Finds the port by which a peer's Pods count, if they differ in their ports (docs/reference/ports.md).
+
+One Service orders the ports for all clusters: ours, or else the oldest. With each peer's own order, two
+clusters could count different Deployments.
+"""
+
+from collections.abc import Callable
+
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.port_order import PortOrder, order_of_own, order_of_peer
+from peerd.derive.local.services import ServiceInfo, hostname
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.model.federation import FederatedService
+from peerd.model.kube.meta import oldest_first
+
+_Key = tuple[str, str]  # the Gateway's key and the service's `<namespace>/<name>`
+
+
+class MainPorts:
+    """`uneven` has the received services whose Pods differ. *cluster* names the peer of an accepted one."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: Given,
+        *,
+        scoped: Collection[str, ScopedService],
+        hostnames: Collection[str, ServiceInfo],
+        cluster: Callable[[Context, str, FederatedService], str | None],
+    ) -> None:
+        self._scoped, self._hostnames, self._cluster = scoped, hostnames, cluster
+        self._domain, self._received = given.settings.domain, given.inputs.imports
+        self.uneven = engine.filter(
+            "received services with uneven Pods", (self._received,), lambda to: bool(to.port_sets)
+        )
+        links = engine.derive("keys of links", given.inputs.views, lambda _ctx, key, _view: key)
+        self._links = engine.index("all keys of links", links, lambda _key, _link: ("",))
+        self._oldest = engine.memo("orders of the oldest services", self._of_oldest)
+
+    def own_order(self, ctx: Context, service: str) -> PortOrder:
+        """Return the order of our Service with this `<namespace>/<name>`. It is empty without one."""
+        namespace, _, name = service.partition("/")
+        scoped, key = ctx.get(self._scoped, service), f"{namespace}/{hostname(name, namespace, self._domain)}"
+        info = scoped.info if scoped else ctx.get(self._hostnames, key)
+        return order_of_own(info) if info else {}
+
+    def of(self, ctx: Context, service: FederatedService) -> int:
+        """Return the first port that a peer's *service* serves."""
+        key, served = service.resource_name, service.served_ports
+        order = self.own_order(ctx, key) or ctx.ask(self._oldest, key)
+        return next((port for port in (*order, *order_of_peer(service.ports)) if port in served), 0)
+
+    def _of_oldest(self, ctx: Context, service: str) -> tuple[int, ...]:
+        found = ((link, ctx.get(self._received, (link, service))) for link in ctx.find(self._links, ""))
+        by_age = {
+            (oldest_first(to.created), cluster): to.ports
+            for link, to in found
+            if to and (cluster := self._cluster(ctx, link, to))
+        }
+        return tuple(order_of_peer(by_age[min(by_age)])) if by_age else ()

@@ -1,0 +1,32 @@
+"""Orders a Service's ports for routing: the first one that a cluster serves decides which Pods count."""
+
+import re
+from collections.abc import Iterable
+
+from peerd.derive.local.services import ServiceInfo
+from peerd.model.federation import Capacity, FederatedPort, PortSet, merge_capacities
+
+_METRICS = re.compile(r"metric|\b(prom|prometheus|monitor|monitoring|telemetry|stats|exporter)\b")
+
+PortOrder = dict[int, bool]
+"""The numbers of the ports in the Service's order, those for metrics last; each with whether it is one."""
+
+
+def order_of_peer(ports: Iterable[FederatedPort]) -> PortOrder:
+    return _metrics_last((port.number, port.name) for port in ports)
+
+
+def order_of_own(info: ServiceInfo) -> PortOrder:
+    """Return the order of a local service's TCP ports. The name of a target port is a hint too."""
+    tcp, ports = dict(info.protocols), zip(info.service.ports, info.port_names, strict=True)
+    return _metrics_last((to.service_port, " ".join(names)) for to, names in ports if to.service_port in tcp)
+
+
+def capacity_of_port(sets: Iterable[PortSet], port: int) -> tuple[Capacity, ...]:
+    """Return the endpoints that have a *port*, whatever their other ports are."""
+    return merge_capacities(pods for each in sets if port in each.ports for pods in each.capacity)
+
+
+def _metrics_last(ports: Iterable[tuple[int, str]]) -> PortOrder:
+    hinted = ((number, bool(_METRICS.search(name))) for number, name in ports)
+    return dict(sorted(hinted, key=lambda port: port[1]))

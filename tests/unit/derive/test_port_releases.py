@@ -1,0 +1,154 @@
+"""A release that adds a port moves no call of the main port, and overrules no wish of the user."""
+
+import pytest
+
+from tests.support.rigs.addon import ORDINARY, Addon
+from tests.support.rigs.clusters import service
+from tests.support.rigs.routing import FAILING, HOST, SERVICE, Mesh, change, notes
+from tests.support.rigs.uneven_pods import ENTRY, METRICS, NEW, SHARED, WEB, members, mesh_in, percent
+
+ADMIN = {"name": "http-admin", "port": 6060, "targetPort": "admin"}
+OLD, WITH_METRICS, WITH_ADMIN = {"http": 8080}, {"http": 8080, "metrics": 9090}, {"http": 8080, "admin": 6060}
+ANYWHERE = {"networking.istio.io/traffic-distribution": "Any"}
+both_modes = pytest.mark.parametrize("mode", [Mesh, Addon])
+both_networks = pytest.mark.parametrize("flat", [False, True])
+
+
+def app(cluster, old, new=0, *, ports=(WEB, METRICS), of_new=WITH_METRICS, annotations=None):
+    own = service("reviews", SHARED, ports=ports, annotations=ANYWHERE | (annotations or {}))
+    return [own, *members(cluster, "old", old, OLD), *members(cluster, "canary1", new, of_new)]
+
+
+def drain(mesh, peer, weight):
+    address = {"west": "198.51.100.20", "north": "198.51.100.30"}[peer]
+    mesh.link(peer, address, annotations={"solo.io/draining-weight": str(weight)})
+
+
+def selected(mesh):
+    return dict(mesh.east.generated[ENTRY].selector)
+
+
+@pytest.mark.parametrize(("ports", "of_new"), [((METRICS, WEB), WITH_METRICS), ((WEB, ADMIN), WITH_ADMIN)])
+def test_a_canary_with_a_new_port_leaves_the_other_pods_in_the_global_name(ports, of_new):
+    mesh = mesh_in(Addon, app("east", 9, 1, ports=ports, of_new=of_new), lambda to: app(to, 9, ports=ports))
+    assert selected(mesh) == {"app": "reviews"}
+    assert "PodsLackPort" in mesh.east.codes(SERVICE)
+
+
+def test_an_exporter_does_not_take_the_global_name_although_its_port_comes_first():
+    east = [*app("east", 3, ports=(METRICS, WEB)), *members("east", "exporter", 1, {"metrics": 9090})]
+    assert selected(mesh_in(Addon, east, lambda to: app(to, 1)))["component"] == "old"
+
+
+def test_a_pod_that_is_not_ready_lets_no_worker_in_until_it_is():
+    mesh = mesh_in(Addon, [*app("east", 1), *members("east", "worker", 2, {})], lambda to: app(to, 1))
+    mesh.east.apply(members("east", "canary1", 1, OLD, ready=False))
+    assert selected(mesh)["component"] == "old"
+    mesh.east.apply(members("east", "canary1", 1, OLD))
+    assert "component" not in selected(mesh)
+
+
+@both_modes
+@both_networks
+def test_a_canary_in_a_peer_counts_as_one_more_pod(mode, flat):
+    mesh = mesh_in(mode, app("east", 2), lambda to: app(to, 4, int(to == "west") * 10), flat=flat)
+    assert percent(mesh, ORDINARY) == {"east": 10, "west": 70, "north": 20}
+
+
+@both_modes
+def test_our_canary_counts_for_min_ready(mode):
+    east = app("east", 3, 1, annotations=notes(failover="west", min_ready="4"))
+    assert percent(mesh_in(mode, east, lambda to: app(to, 4)), ORDINARY) == {"east": 100}
+
+
+@pytest.mark.parametrize("has_service", [False, True])
+def test_one_service_names_the_main_port_for_all_clusters(has_service):
+    """North lists the port first that only one of its Pods has, but its Service is the youngest."""
+
+    def objects(cluster):
+        ports, created = ((ADMIN, WEB), "2026-06") if cluster == "north" else ((WEB, ADMIN), "2026-01")
+        own = service("reviews", SHARED, ports=ports, created=f"{created}-01T00:00:00Z")
+        return [own, *app(cluster, 3 * (cluster == "north"), 1, of_new=WITH_ADMIN)[1:]]
+
+    mesh = mesh_in(Addon, app("east", 0, ports=(WEB, ADMIN)) * has_service, objects)
+    assert percent(mesh, HOST) == {"west": 20, "north": 80}
+
+
+@pytest.mark.parametrize(("port", "of_new"), [(METRICS, WITH_METRICS), (ADMIN, WITH_ADMIN)])
+def test_a_port_that_only_a_peer_serves_takes_no_call_from_our_pods(port, of_new):
+    ports = WEB, port
+    east = app("east", 1, ports=ports, annotations=dict.fromkeys(ANYWHERE, "PreferNetwork"))
+    mesh = mesh_in(Addon, east, lambda to: app(to, 0, 9, ports=ports, of_new=of_new))
+    assert percent(mesh, HOST) == {"east": 100}
+
+
+def only_west_has(port, *, west=2, north=2, annotations=None):
+    def objects(cluster):
+        ports = (WEB, port) if cluster == "west" else (WEB,)
+        return app(cluster, 0, west if cluster == "west" else north, ports=ports, annotations=annotations)
+
+    return mesh_in(Addon, app("east", 0, ports=(WEB, port), annotations=annotations), objects)
+
+
+@pytest.mark.parametrize("host", [ORDINARY, HOST])
+def test_another_port_takes_a_peer_out_unless_that_would_more_than_double_a_load(host):
+    assert percent(only_west_has(NEW), host) == {"west": 100}
+    mesh = only_west_has(NEW, north=3)
+    assert percent(mesh, host) == {"west": 40, "north": 60}
+    assert "PortNotInAllPeers" in mesh.east.codes(SERVICE)
+
+
+def test_metrics_steering_and_a_drain_let_no_port_take_a_peer_out():
+    assert percent(only_west_has(METRICS), HOST) == {"west": 50, "north": 50}
+    assert percent(only_west_has(NEW, annotations=notes(failover="north")), HOST) == {"north": 100}
+    mesh = only_west_has(NEW)
+    drain(mesh, "west", 50)
+    assert percent(mesh, HOST) == {"west": 25, "north": 75}
+    drain(mesh, "west", 0)
+    mesh.probed("west", FAILING)
+    assert percent(mesh, HOST) == {"north": 100}
+
+
+def test_the_service_reports_a_port_that_only_a_standby_serves():
+    mesh = only_west_has(NEW, annotations=notes(failover="north"))
+    assert "PortNotInAllPeers" in mesh.east.codes(SERVICE)
+
+
+@pytest.mark.parametrize("canaries", [0, 1])
+def test_a_port_that_our_pods_lack_cancels_no_weights(canaries):
+    east = app("east", 2, canaries, annotations=notes(weights="east=0,west=100"))
+    mesh = mesh_in(Addon, east, lambda to: app(to, 3), flat=True)
+    assert "WeightsAreRounded" not in mesh.east.codes(SERVICE)
+    assert (
+        sum(key.startswith("WorkloadEntry/") and bool(to.pod) for key, to in mesh.east.generated.items()) > 1
+    )
+
+
+@both_modes
+@pytest.mark.parametrize("idle", ["drained", "only workers"])
+def test_a_peer_that_gets_no_calls_does_not_deepen_a_drain(mode, idle):
+    mesh = mesh_in(mode, app("east", 40), lambda to: app(to, 80 * (to == "west")))
+    if idle == "drained":
+        change(mesh, "north", *members("north", "old", 99, OLD))
+        drain(mesh, "north", 100)
+    else:
+        change(mesh, "north", *members("north", "worker", 99, {"metrics": 9090}))
+    drain(mesh, "west", 50)
+    assert percent(mesh, ORDINARY) == {"east": 67, "west": 33}
+
+
+def test_a_peers_own_port_undoes_its_drain_only_for_that_port():
+    mesh = mesh_in(Mesh, app("east", 1), lambda to: app(to, 0, 3 * (to == "west")), flat=True)
+    drain(mesh, "west", 99)
+    assert (percent(mesh, ORDINARY), percent(mesh, ORDINARY, 9090)) == ({"east": 100}, {"west": 100})
+
+
+@pytest.mark.provokes("TooManyPorts")
+@pytest.mark.parametrize("flat", [False, True])
+def test_a_peer_with_hundreds_of_ports_displaces_no_other_and_leaves_the_entries_valid(flat):
+    media = [{"name": f"tcp-{at}", "port": 20000 + at, "targetPort": 30000 + at} for at in range(300)]
+    mesh = mesh_in(Addon, [], lambda to: app(to, 1, ports=media if to == "north" else (WEB,)), flat=flat)
+    ports = [port.number for port in mesh.east.generated[ENTRY].ports]
+    assert (len(ports), sorted(ports)[:2]) == (256, [80, 20000])
+    assert all(len(to.ports) <= 128 for key, to in mesh.east.generated.items() if key.startswith("WorkloadE"))
+    assert "TooManyPorts" in mesh.east.codes(ENTRY)
