@@ -133,7 +133,7 @@ class Mesh:
             cluster.info.trust_domain,
             **self._names[name],
             mode=self._mode,
-            placeholders=bool(cluster.info.trust.listed),
+            placeholders=bool((cluster.info.trust or self._trusts[name]).listed),
             links=tuple(self.links.values()) if name == self.home else (),
             problems=tuple(cluster.diagnostics.values()),
         )
