@@ -1,6 +1,6 @@
 """All limits of peerd. A limit is a bound on something that could otherwise grow.
 
-`/metrics` lists all constants of this module, and docs/reference/limits.md those that users can reach.
+`/metrics` and docs/reference/all-limits.md list all constants of this module.
 Call `hit` where a limit refuses, cuts or delays something.
 """
 

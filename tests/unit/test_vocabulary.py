@@ -13,15 +13,16 @@ COMMON = {"global Service", "flat network", "problem", "step", "member", "commit
 """Words of the glossary that Istio or plain English has too."""
 _GLOSSARY = (ROOT / "docs/reference/glossary.md").read_text("utf-8")
 _TERMS = {term for cell in re.findall(r"(?m)^\| (\w.*?) \|", _GLOSSARY) for term in cell.split(", ")}
+FROZEN = {mode.value for mode in RunMode} - {"addon", "standalone"}
 FORBIDDEN = _TERMS - EXPLAINED - COMMON - {"word"}
 
 
 def own_words(text):
-    """Return the modes and forbidden terms in a text. Code and addresses do not count as terms."""
+    """Return the frozen modes and forbidden terms in a text. Code and addresses do not count as terms."""
     text = " ".join(BLOCK.sub("", text).split())
     prose = re.sub(r"`.*?`|\]\(.*?\)|readiness probe", "", text)
     terms = {term for term in FORBIDDEN if re.search(rf"(?i)\b{term}(e?s|n?ed|(?<=e)d|n?ing)?\b", prose)}
-    return terms | {mode.value for mode in RunMode if f"`{mode.value}`" in text}
+    return terms | {mode for mode in FROZEN if f"`{mode}`" in text}
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
@@ -42,9 +43,7 @@ def test_the_concepts_explain_the_allowed_words():
 def test_the_guides_leave_the_frozen_modes_to_their_own_page():
     """Only a change of the mode leads through them."""
     guides = (page for part in ("platform", "optional") for page in ROOT.glob(f"docs/{part}/*.md"))
-    naming = {
-        page.name for page in guides if own_words(page.read_text("utf-8")) & {"split", "beside", "both"}
-    }
+    naming = {page.name for page in guides if own_words(page.read_text("utf-8")) & FROZEN}
     assert naming == {"split-routes.md", "migration.md"}
 
 
