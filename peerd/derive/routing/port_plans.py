@@ -145,13 +145,12 @@ class PortPlans:
             "names whose ports differ", (names.names,), lambda name: len(name.common_ports) < len(name.ports)
         )
         imports, joined = names.accepted.main_ports.uneven, (names.offers, names.taken_over)
-        with_uneven_pods = (
+        sources = (
             engine.derive("names of imports with uneven Pods", imports, self._of_import, joined=joined),
             engine.derive("names of our services with uneven Pods", names.scoped, self._of_service),
+            engine.derive("such names and their ordinary ones", differing, self._with_ordinary_name),
         )
-        uneven = engine.distinct("names with uneven Pods", with_uneven_pods, lambda keys: keys)
-        keys = engine.derive("keys of such names", differing, lambda _ctx, key, _name: key)
-        wanted = engine.union("names that need a port plan", uneven, keys)
+        wanted = engine.distinct("names that need a port plan", sources, lambda keys: keys)
         self.table = engine.derive("port plans", wanted, self._plan, joined=(names.names, steering))
 
     def services(self, engine: Engine, usual: Collection[str, Service]) -> Collection[str, Service]:
@@ -165,6 +164,10 @@ class PortPlans:
             return service and replace(service, ports=shared_ports(service.ports, frozenset()))
 
         return engine.derive("services that choose by port", self.table, by_port, joined=(usual,))
+
+    def _with_ordinary_name(self, _ctx: Context, key: str, name: GlobalName) -> tuple[str, ...]:
+        """Our Service may define only the global name, so the ordinary one does not show the difference."""
+        return tuple({key, f"{name.namespace}/{self._names.local_host(name.name, name.namespace)}"})
 
     def _of_import(self, ctx: Context, _key: tuple[str, str], _received: object) -> tuple[str, ...] | None:
         imported = ctx.same(self._names.offers)

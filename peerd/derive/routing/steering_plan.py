@@ -88,7 +88,7 @@ def plan_steering(
         for peer in _divide_calls(_priority_groups(steering, serving), steering.min_ready)[0]:
             only_ports[peer] = *only_ports.get(peer, ()), port
     # Our Pods cannot leave the name, because ztunnel looks up their named ports there when a peer calls.
-    staying = {each.peer for each in waiting if not each.peer}
+    staying: set[str] = {each.peer for each in waiting if not each.peer}
     behind = [each for each in waiting if not each.near] if all(each.near for each in called) else []
     weighted = not _needs_no_weights(called, groups[0]) or bool(staying)
     if not weighted:

@@ -177,7 +177,7 @@ def test_the_last_path_of_one_version_brings_no_dead_peer_into_the_whole_service
 def test_a_peer_that_lacks_a_port_waits_until_we_have_no_pods():
     mesh = mesh_of(ours(ports=[HTTP, {"name": "admin", "port": 81}]), *pods("east", 4))
     assert mesh.percent() == {"east": 100}
-    scale(mesh, "east", 0)
+    mesh.east.apply(pods("east", 4, ready=False))
     assert mesh.percent() == PEERS
 
 

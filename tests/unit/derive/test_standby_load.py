@@ -36,8 +36,8 @@ def test_a_new_port_moves_no_call_of_envoys_and_the_status_names_it_for_ztunnels
     conditions = service_conditions("east", [mesh.east.federation[f"shop/{ORDINARY}"]], {})
     assert "lacks port 9090" in next(each.message for each in conditions if each.type.endswith("Routed"))
     change(mesh, "north", ours(ports=WITH_GRPC), *pods("north", 5))
-    scale(mesh, "east", 1)
-    assert warnings(mesh) == [Reported("LargerPeerStandsBy", "more than", "west")]
+    mesh.east.apply(pods("east", 6, ready=False)[1:])
+    assert warnings(mesh) == [Reported("LargerPeerStandsBy", "at least 2 times", "west")]
     change(mesh, "west", ours(ports=WITH_GRPC))
     assert (mesh.percent(), warnings(mesh)) == ({"east": 8, "west": 50, "north": 42}, [])
 
