@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import os
 import statistics
 import subprocess
 import sys
@@ -20,6 +19,7 @@ from bench import _kube_cluster as cluster
 from bench import _waypoint_mesh as mesh
 from bench._addon_clusters import Site, site
 from bench._control_planes import Running
+from bench._needs import other_checkout
 from bench._peerd import cpu_seconds
 from bench._processes import Helper
 from bench._waypoint_clients import Clients
@@ -80,8 +80,9 @@ class Started:
 
 
 @contextlib.asynccontextmanager
-async def _clusters(root: Path, services: int, clusters: int) -> AsyncIterator[tuple[Site, Helper]]:
-    if services < mesh.IN_NAMESPACE or clusters < 2:
+async def linked_clusters(root: Path, services: int, clusters: int) -> AsyncIterator[tuple[Site, Helper]]:
+    """Yield our cluster and its fake peers."""
+    if 0 < services < mesh.IN_NAMESPACE or clusters < 2:
         sys.exit(f"give at least {mesh.IN_NAMESPACE} Services and two clusters")
     # peerd probes the Pods and cluster IPs of our own gateway. This network namespace is the benchmark's.
     await asyncio.to_thread(
@@ -168,10 +169,10 @@ async def waypoints(
 ) -> None:
     """Measure memory and a fail-over. Each run has a new peerd and a new istiod, and the ways take turns."""
     ways = {_THIS: (_HERE, "services")} | ({_GATEWAYS: (_HERE, "gateways")} if trial else {})
-    if other := os.environ.get("OTHER_CHECKOUT"):
-        ways = {_OTHER: (_checkout(other), "services")} | ways
+    if other := other_checkout():
+        ways = {_OTHER: (other, "services")} | ways
     samples: dict[tuple[str, str], list[float]] = defaultdict(list)
-    async with _clusters(root, services, clusters) as (ours, peers):
+    async with linked_clusters(root, services, clusters) as (ours, peers):
         for way in [*ways] * runs:
             async with _started(ours, services, *ways[way]) as started:
                 async for row, value in _fail_over(started, peers):
@@ -194,15 +195,12 @@ async def waypoints(
             )
 
 
-def _checkout(folder: str) -> Path:
-    if not Path(folder, "peerd/mirror/store.py").is_file():
-        sys.exit(f"{folder} has no peerd with mirrors: set OTHER_CHECKOUT to the root of a checkout")
-    return Path(folder).absolute()
-
-
 async def soak(figures: Figures, root: Path, minutes: int = 30, services: int = 200) -> None:
     """Each second, one Service rolls to a new version in all three clusters. The peers die in turns."""
-    async with _clusters(root, services, 3) as (ours, peers), _started(ours, services, _HERE) as started:
+    async with (
+        linked_clusters(root, services, 3) as (ours, peers),
+        _started(ours, services, _HERE) as started,
+    ):
         began, memory = time.monotonic(), list[float]()
         while (elapsed := time.monotonic() - began) < 60 * minutes:
             earlier, service = divmod(len(memory), services)

@@ -54,12 +54,17 @@ def need_api_server() -> Binaries:
 
 
 def prepare_for_istiod(module: str, arguments: Sequence[object]) -> None:
-    """Check for istiod and an API server, and run the benchmark *module* again in a new network namespace.
-
-    There, istiod cannot reach a cloud's metadata server, and peerd's probes cannot leave the machine. Nothing
-    can be downloaded there either, so the CRDs are fetched first. Making the namespace needs root.
-    """
+    """Check for istiod, and call `enter_own_network`. That also hides a cloud's metadata server."""
     need_program("ISTIOD", "the path of Istio's program pilot-discovery")
+    enter_own_network(module, arguments)
+
+
+def enter_own_network(module: str, arguments: Sequence[object]) -> None:
+    """Check for an API server, and run the benchmark *module* again in a new network namespace.
+
+    There, peerd's probes cannot leave the machine. Nothing can be downloaded there either, so the CRDs are
+    fetched first. Making the namespace needs root.
+    """
     need_api_server()
     if _IN_OWN_NETWORK in os.environ:
         return
@@ -71,3 +76,11 @@ def prepare_for_istiod(module: str, arguments: Sequence[object]) -> None:
     setup = 'ip link set lo up && exec "$@"'
     os.environ[_IN_OWN_NETWORK] = "1"
     os.execvp("unshare", ["unshare", "--net", "sh", "-c", setup, "sh", *command])
+
+
+def other_checkout() -> Path | None:
+    """Return the checkout of another release that OTHER_CHECKOUT names, if any."""
+    folder = os.environ.get("OTHER_CHECKOUT")
+    if folder and not Path(folder, "peerd/mirror/store.py").is_file():
+        sys.exit(f"{folder} has no peerd with mirrors: set OTHER_CHECKOUT to the root of a checkout")
+    return Path(folder).absolute() if folder else None

@@ -55,3 +55,9 @@ def wait_ready(process: subprocess.Popen[bytes], port: int, seconds: float = 30.
 def cpu_seconds(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def exact_cpu_seconds(pid: int, *, workers: bool = False) -> float:
+    """Return the CPU time of a process's living threads, or of all but its first, to the nanosecond."""
+    threads = (each for each in Path(f"/proc/{pid}/task").iterdir() if not workers or each.name != str(pid))
+    return sum(int((each / "schedstat").read_text().split()[0]) for each in threads) / 1e9

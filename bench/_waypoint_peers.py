@@ -76,6 +76,7 @@ class Peers:
         self._connections: dict[asyncio.StreamWriter, str] = {}
         self._dead: set[str] = set()
         self._servers: list[object] = []
+        self._signers: list[_Signer] = []
 
     async def handle(self, command: Command) -> Command:
         match command:
@@ -88,6 +89,11 @@ class Peers:
             case {"op": "change", "put": put, "gone": pods}:
                 names = ((pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in pods)
                 self._export([*put_all(*put), *(gone("Pod", *name) for name in names)])
+            case {"op": "sign", "namespace": namespace, "account": account}:  # in the first peer
+                own = self._signers[0](namespace, account)
+                return {
+                    "pem": [each.decode() for each in (own.certificate_chain, own.private_key, own.roots)]
+                }
         return {}
 
     async def _serve(self, root: Path, peers: int, services: int) -> list[str]:
@@ -107,6 +113,7 @@ class Peers:
             )
             peer.sources_synced()
             sign = _signer(root, f"c{number}")
+            self._signers.append(sign)
             own = sign(SYSTEM, "peerd")
             server = Http2Server(f"{address(number)}:{PORT}", peer.handlers(), tls=FixedTls(own))
             await server.start()
@@ -115,7 +122,7 @@ class Peers:
             pins.append(public_key_sha256(x509.load_pem_x509_certificates(own.certificate_chain)[1]))
         self._gateways[""] = _gateway(_signer(root, "bench"), "eastwest")
         for port in (15008, FIRST_SUBSET_PORT):  # the benchmark has a network namespace of its own
-            self._servers.append(await asyncio.start_server(self._answer, "0.0.0.0", port))
+            self._servers.append(await asyncio.start_server(self._answer, "0.0.0.0", port, reuse_port=True))
         gc.freeze()
         return pins
 

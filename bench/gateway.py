@@ -26,6 +26,7 @@ from bench._application import DOWNLOAD, PORT, UPLOAD, connect, connect_many, re
 from bench._data_path import PEERD, Envoy, Pod, Site, inside, move_apart, tcp_proxy, until, widen_send_buffers
 from bench._istio_gateway import istio_gateway
 from bench._needs import need_envoy, need_program, prepare_for_istiod
+from bench._peerd import exact_cpu_seconds
 from bench.figures import Figures
 from tests.support.builders import manifests
 from tests.support.rigs.installed.network import Internet, missing
@@ -170,11 +171,11 @@ class Bench:
         processes = {"client_ztunnel": route.client.ztunnel, "server_ztunnel": route.server.ztunnel}
         if route.envoy:
             processes["envoy"] = route.envoy.pid
-        before = {who: _cpu_seconds(pid) for who, pid in processes.items()}
+        before = {who: exact_cpu_seconds(pid) for who, pid in processes.items()}
 
         def record(per: str, unit: str, factor: float) -> None:
             for who, pid in processes.items():
-                used = _cpu_seconds(pid) - before[who]
+                used = exact_cpu_seconds(pid) - before[who]
                 self.samples[f"{name}_{who}_cpu_per_{per}", unit].append(used * factor)
 
         return record
@@ -212,11 +213,6 @@ def _heap(route: Route) -> int:
         time.sleep(0.5)
         text = _get(route.envoy.address, 15020, "/stats/prometheus")
     return int(re.findall(r"^envoy_server_memory_allocated\S* (\d+)", text, re.MULTILINE)[0])
-
-
-def _cpu_seconds(pid: int) -> float:
-    threads = Path(f"/proc/{pid}/task").glob("*/schedstat")
-    return sum(int(path.read_text().split()[0]) for path in threads) / 1e9
 
 
 def _report(samples: dict[tuple[str, str], list[float]]) -> int:

@@ -29,11 +29,17 @@ from peerd.transport.address import split_address
 ADMIN_SOCKET = "admin.sock"
 
 _TYPES = "type.googleapis.com/envoy."
-_USELESS = [
-    *({"contains": each} for each in (".circuit_breakers.", ".lb_", ".upstream_flow_")),
-    {"safe_regex": {"regex": r".*\.ejections_[^a].*"}},  # of these, keep only `ejections_active`
-    {"safe_regex": {"regex": rf".*\.{PROBE_STATISTICS}\.upstream_rq_([^5].*|5[^x].*)"}},  # keep only `5xx`
-]
+# Envoy visits each of its statistics for a reading, also those that were never used. So a name has only
+# these, which Envoy creates at its first call.
+_OF_A_NAME = (
+    "cx_(active|total|connect_fail|connect_timeout|none_healthy|[rt]x_bytes_total)",
+    "rq_(total|[25]xx|retry|pending_active|pending_overflow)",
+)
+_STATISTICS = (
+    r"([^c]|c[^l]|cluster[^.]).*",  # all that are not about one cluster
+    r"cluster\.[^._]+\..*",  # the clusters that are no names; `statistics_name` gives a name underscores
+    rf"cluster\.[^.]+\.(upstream_({'|'.join(_OF_A_NAME)})|{PROBE_STATISTICS}\.upstream_rq_5xx)",
+)
 _HTTP_MANAGER = f"{_TYPES}extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"
 _INTERNAL_LISTENERS = {  # bridges are such listeners
     "name": "envoy.bootstrap.internal_listener",
@@ -45,6 +51,7 @@ _ADS = {"ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s"}
 def bootstrap(settings: GatewaySettings) -> str:
     """Return the bootstrap as JSON. File paths in it are relative to Envoy's working directory."""
     locality = settings.locality
+    kept = [{"safe_regex": {"regex": each}} for each in _STATISTICS]
     tree = {
         "admin": {"address": {"pipe": {"path": f"./{ADMIN_SOCKET}", "mode": 0o600}}},
         "node": {
@@ -84,12 +91,12 @@ def bootstrap(settings: GatewaySettings) -> str:
         "bootstrap_extensions": [_INTERNAL_LISTENERS],
         "layered_runtime": {"layers": [{"name": "limits", "static_layer": _limits()}]},
         "overload_manager": overload_manager(settings.memory_bytes),
-        # There may be thousands of clusters, but few are used. So Envoy keeps only statistics about tunnels,
-        # and only for the clusters that are used. Envoy collects the statistics only on request, because with
-        # 20,000 clusters, collecting them every 5 s would delay the configuration by half a second.
+        # There may be thousands of clusters, but few are used. So a worker creates a cluster, and Envoy its
+        # statistics, at the first call. Envoy collects the statistics only on request.
+        "cluster_manager": {"enable_deferred_cluster_creation": True},
         "deferred_stat_options": {"enable_deferred_creation_stats": True},
         "stats_flush_on_admin": True,
-        "stats_config": {"stats_matcher": {"exclusion_list": {"patterns": _USELESS}}},
+        "stats_config": {"stats_matcher": {"inclusion_list": {"patterns": kept}}},
     }
     return json.dumps(tree, indent=1) + "\n"
 

@@ -18,10 +18,9 @@ from peerd.gateway.envoy_listeners import (
     TUNNEL_LOG,
     access_log,
     hbone_manager,
-    network_filter,
     refused_handshakes,
 )
-from peerd.gateway.envoy_packing import number, resource, seconds
+from peerd.gateway.envoy_packing import network_filter, number, resource, seconds
 from peerd.gateway.envoy_routes import SERIALS, bridge_routes
 from peerd.model.bridge import ANY, Callers, Way
 from peerd.model.gateway_config import BRIDGE_GROUP, GatewayBridge

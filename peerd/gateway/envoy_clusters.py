@@ -131,9 +131,13 @@ def _carries_hbone(name: str) -> bool:
 
 
 def copy_for_envoys(name: str, cluster: GatewayCluster | None) -> Iterator[ResourceChange]:
-    """Yield the change of a cluster's copy for peers' Envoys (choose_balancer.lua). Sidecars need none."""
+    """Yield the change of a cluster's copy for peers' Envoys (choose_balancer.lua).
+
+    Sidecars need none. Nor does the way into a waypoint: its Pods are in no group, and the tunnels to one
+    name say little about their load.
+    """
     if _carries_hbone(name):
-        copy = None if cluster is None else encode_cluster(cluster, for_envoys=True)
+        copy = encode_cluster(cluster, for_envoys=True) if cluster and not cluster.enters_waypoint else None
         yield ResourceChange(CLUSTER, FOR_ENVOYS + name, copy)
 
 
@@ -194,6 +198,7 @@ def _unseen(endpoints: GatewayEndpoints) -> bytes:
     computed only when the endpoints are sent.
     """
     parts = [_FOR_ENVOYS, _TO_HBONE]  # an upgrade may add or change these clusters
+    parts += [b"waypoint"] if endpoints.of_waypoint else []  # without one, the clusters get their copies
     parts += [f"{scope:d}".encode() for scope in endpoints.prefers]
     parts += [host.encode() for host in endpoints.hosts]
     parts += [b"%d" % port for port in endpoints.ports]

@@ -7,7 +7,6 @@ Its requests take the routes of envoy_routes.py.
 from collections.abc import Mapping
 
 from google.protobuf.duration_pb2 import Duration
-from google.protobuf.message import Message
 from google.protobuf.struct_pb2 import Struct
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value, UInt64Value
 
@@ -16,7 +15,7 @@ from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_clusters import ADS, CONNECTION_WINDOW
 from peerd.gateway.envoy_groups import GROUP_HEADER, read_group
-from peerd.gateway.envoy_packing import number, packed, resource, seconds
+from peerd.gateway.envoy_packing import network_filter, number, packed, resource, seconds
 from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
 from peerd.gateway.envoy_sockets import SocketOption
 from peerd.gateway.open_tunnels import watch_sidecars, watch_tunnels
@@ -31,8 +30,6 @@ from peerd.model.resource import LISTENER, Resource
 
 PEERS_CLUSTER = "peerd-peers"
 """The bootstrap's cluster for peerd's peer port. CONNECT cannot select it: the name is not `host:port`."""
-
-_NETWORK = "extensions.filters.network"
 
 # A peer's local hop shows its own certificate, and sends the numbers of its caller's. More numbers can only
 # lead to a refusal, so any caller may send some.
@@ -276,13 +273,6 @@ def access_log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
         name="envoy.access_loggers.stdout",
         filter=chosen,
         typed_config=packed("extensions.access_loggers.stream.v3.StdoutAccessLog", log),
-    )
-
-
-def network_filter(name: str, message: Message) -> pb.Filter:
-    return pb.Filter(
-        name=f"envoy.filters.network.{name.partition('.')[0]}",
-        typed_config=packed(f"{_NETWORK}.{name}", message),
     )
 
 

@@ -5,6 +5,7 @@ from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.protobuf.wrappers_pb2 import UInt32Value
 
+from peerd.api.envoy import gateway_pb2 as pb
 from peerd.limits import Limit
 from peerd.model.resource import Resource
 from peerd.xds.core.protobuf import any_header, frame, version_of
@@ -15,6 +16,13 @@ _PREFIX = "type.googleapis.com/envoy."
 def packed(name: str, message: Message | None = None) -> Any:
     value = b"" if message is None else message.SerializeToString(deterministic=True)
     return Any(type_url=_PREFIX + name, value=value)
+
+
+def network_filter(name: str, message: Message) -> pb.Filter:
+    return pb.Filter(
+        name=f"envoy.filters.network.{name.partition('.')[0]}",
+        typed_config=packed(f"extensions.filters.network.{name}", message),
+    )
 
 
 def resource(name: str, type_url: str, message: Message, groups: tuple[str, ...] = ()) -> Resource:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Mapping
 from peerd.derive.commit import Commit
 from peerd.gateway import envoy_bridges, envoy_clusters, envoy_listeners, envoy_routes
 from peerd.gateway.endpoint_views import GatewayPlaces, GatewayViews
-from peerd.gateway.open_tunnels import WithdrawnNames, encode_rules
+from peerd.gateway.open_tunnels import WaypointRuleParts, WithdrawnNames, encode_rules
 from peerd.gateway.revocations import Revocations
 from peerd.identity.authentication import Authenticate, by_certificate, chain
 from peerd.model.audience import Audience
@@ -16,7 +16,6 @@ from peerd.model.gateway_config import (
     GATEWAY_NAME,
     PAST_WAYPOINT,
     GatewayBridge,
-    GatewayCluster,
     LocalEgress,
     OwnGateway,
     gateway_group,
@@ -107,7 +106,7 @@ class Gateways:
         self._refused: tuple[str, ...] | None = None  # the serial numbers that the current route refuses
         self._importers: Audience | None = None
         self._audiences: dict[str, Audience] = {}  # by authority
-        self._past_waypoints: dict[str, GatewayCluster] = {}
+        self._waypoint_rules = WaypointRuleParts()
         self._egress: LocalEgress | None = None
         self._withdrawn = WithdrawnNames()
         self._bridges: dict[str, GatewayBridge] = {}
@@ -136,7 +135,9 @@ class Gateways:
         for _, egress in commit.gateway_egress:
             self._egress = egress
         names_changed = self._withdrawn.note(commit.gateway_clusters)
-        if names_changed or callers_changed or commit.gateways or commit.gateway_egress:
+        past = [each for each in commit.gateway_clusters if each[0].startswith(PAST_WAYPOINT)]
+        yield from self._waypoint_rules.changes(past)
+        if names_changed or past or callers_changed or commit.gateways or commit.gateway_egress:
             own = filter(None, (self._own | dict(commit.gateways)).values())
             rules = encode_rules(
                 self.revocations.serials,
@@ -144,7 +145,7 @@ class Gateways:
                 self._audiences,
                 self._withdrawn.names,
                 own,
-                past_waypoints=self._past_waypoints.values(),
+                parts=self._waypoint_rules.versions,
                 egress=self._egress,
             )
             yield ResourceChange(ROUTE, rules.name, rules)
@@ -187,11 +188,6 @@ class Gateways:
                 self._audiences.pop(authority, None)
                 if cluster is not None and cluster.audience is not None:
                     self._audiences[authority] = cluster.audience
-            elif name.startswith(PAST_WAYPOINT):
-                changed = True
-                self._past_waypoints.pop(name, None)
-                if cluster is not None:
-                    self._past_waypoints[name] = cluster
         return changed
 
     def committed(self, commit: Commit) -> None:

@@ -6,18 +6,24 @@ Pod's ztunnel closes a tunnel whose pings are not answered.
 
 A running script cannot see newer configuration, but it can read a file. So the rules come as a route table
 that serves no request. Envoy runs the table's script when it loads the table, and that writes the file.
+
+The rules for passing waypoints grow with the Services, so they come in parts, each in a table of its own. The
+main table lists their versions, and the file changes only when all of these have arrived.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from urllib.parse import quote
+from zlib import crc32
 
 from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway.envoy_clusters import ADS
 from peerd.gateway.envoy_groups import GROUP_HEADER, ROUTE_CHOOSES
-from peerd.gateway.envoy_packing import packed, resource
+from peerd.gateway.envoy_packing import network_filter, packed, resource
 from peerd.gateway.envoy_routes import add_script, audience_lists, refusal, script
 from peerd.limits import GATEWAY_WITHDRAWN, hit
 from peerd.model.audience import Audience
 from peerd.model.gateway_config import (
+    BRIDGE_GROUP,
     CHOSEN_CLUSTERS,
     PROBE_AGENT,
     PROBE_STATISTICS,
@@ -25,13 +31,14 @@ from peerd.model.gateway_config import (
     LocalEgress,
     OwnGateway,
 )
-from peerd.model.resource import ROUTE, Resource
+from peerd.model.resource import LISTENER, ROUTE, Resource, ResourceChange
 from peerd.xds.core.protobuf import version_of
 
 RULES = "open-tunnels"
 """The name of the route table, of the listener that asks for it, and of the file."""
 
 _CONNECTION = "peerd.connection"
+_PARTS = 32
 
 
 class WithdrawnNames:
@@ -63,12 +70,13 @@ def encode_rules(
     withdrawn: Iterable[str],
     gateways: Iterable[OwnGateway],
     *,
-    past_waypoints: Iterable[GatewayCluster] = (),
+    parts: Mapping[str, str] | None = None,
     egress: LocalEgress | None = None,
 ) -> Resource:
     """Return the resource that carries the rules for open tunnels.
 
     The first three arguments are those of `encode_route`. The shortest times of *gateways* count.
+    *parts* are the `versions` of a `WaypointRuleParts`.
     """
     own = tuple(gateways)
     times = {"grace": [each.drain_grace for each in own], "age": [each.max_age for each in own]}
@@ -80,7 +88,41 @@ def encode_rules(
     rules |= audience_lists({f"chosen/{name}": each for name, each in audiences.items()})
     rules |= {f"revoked/{serial}": "" for serial in revoked}
     rules |= {f"withdrawn/{name}": "" for name in withdrawn}
-    for cluster in past_waypoints:
+    if egress is not None:
+        rules |= _egress_rules(egress)
+    rules |= {f"part/{name}": version for name, version in sorted((parts or {}).items())}
+    return _encode_table(RULES, rules)[0]
+
+
+class WaypointRuleParts:
+    """Keeps the rules for passing our waypoints, so that a change sends only the part of its name."""
+
+    def __init__(self) -> None:
+        self.versions: dict[str, str] = {}  # of the parts that have rules, by the names of their tables
+        self._clusters: dict[str, dict[str, GatewayCluster]] = {}  # by table and name
+
+    def changes(self, clusters: Iterable[tuple[str, GatewayCluster | None]]) -> Iterator[ResourceChange]:
+        """Receive changed Envoy clusters past waypoints, and yield the tables and listeners that change."""
+        touched: set[str] = set()
+        for name, cluster in clusters:
+            touched.add(table := f"{RULES}-{crc32(name.encode()) % _PARTS}")
+            self._clusters.setdefault(table, {}).pop(name, None)
+            if cluster is not None:
+                self._clusters[table][name] = cluster
+        for table in sorted(touched):
+            members = (cluster for _, cluster in sorted(self._clusters[table].items()))
+            if rules := _waypoint_rules(members):
+                if table not in self.versions:
+                    yield ResourceChange(LISTENER, table, _encode_asking_listener(table))
+                part, self.versions[table] = _encode_table(table, rules)
+                yield ResourceChange(ROUTE, table, part)
+            elif self.versions.pop(table, None):
+                yield from (ResourceChange(type_url, table, None) for type_url in (LISTENER, ROUTE))
+
+
+def _waypoint_rules(clusters: Iterable[GatewayCluster]) -> dict[str, str]:
+    rules: dict[str, str] = {}
+    for cluster in clusters:
         issuers = ",".join((cluster.audience or Audience()).issuers)
         rules |= {f"{cluster.authority}/{identity}": issuers for identity in cluster.waypoints if issuers}
         rules |= {f"hop/{identity}/{issuer}": "" for identity, issuer in cluster.hops}
@@ -97,14 +139,30 @@ def encode_rules(
             else:
                 rules.setdefault(key, "")
                 rules[f"{'hides' if caller.hides_callers else 'circle'}/{key}/{caller.issuer}"] = ""
-    if egress is not None:
-        rules |= _egress_rules(egress)
+    return rules
+
+
+def _encode_table(name: str, rules: Mapping[str, str]) -> tuple[Resource, str]:
+    """Return the route table whose script writes *rules*, and their version."""
     text = "".join(f"{quote(key, '/:')} {quote(value, ',')}\n" for key, value in rules.items())
-    source = script("write_rules", RULES_FILE=RULES, RULES=text, VERSION=version_of(text.encode()))
+    version = version_of(text.encode())
     route = refusal(RULES, 404, pb.RouteMatch(prefix="/"))
-    add_script(route, source)
+    add_script(route, script("write_rules", RULES_FILE=RULES, TABLE=name, RULES=text, VERSION=version))
     host = pb.VirtualHost(name=RULES, domains=["*"], routes=[route])
-    return resource(RULES, ROUTE, pb.RouteConfiguration(name=RULES, virtual_hosts=[host]))
+    return resource(name, ROUTE, pb.RouteConfiguration(name=name, virtual_hosts=[host])), version
+
+
+def _encode_asking_listener(table: str) -> Resource:
+    """Return a listener that only asks for a *table*. The bootstrap has the one for the main table."""
+    manager = pb.HttpConnectionManager(
+        stat_prefix=RULES, rds=pb.Rds(config_source=ADS, route_config_name=table)
+    )
+    chain = pb.FilterChain(
+        filters=[network_filter("http_connection_manager.v3.HttpConnectionManager", manager)]
+    )
+    message = pb.Listener(name=table, filter_chains=[chain])
+    message.internal_listener.SetInParent()
+    return resource(table, LISTENER, message, groups=(BRIDGE_GROUP,))
 
 
 def _egress_rules(egress: LocalEgress) -> dict[str, str]:

@@ -177,6 +177,7 @@ class GatewayCluster(Record, frozen=True):
     same_policies: tuple[str, ...] = ()
     subset_way: SubsetWay | None = None  # likewise
     has_no_policy: bool = False  # likewise: the way of all tunnels for subsets may change slowly
+    enters_waypoint: bool = False  # the endpoints are those of the service's waypoint
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):
@@ -207,6 +208,7 @@ class GatewayEndpoints(Record, frozen=True):
     hosts: tuple[str, ...] = ()  # the names and ports that callers use
     ports: tuple[int, ...] = ()
     bridge: str = ""  # the name of the GatewayBridge that takes the calls instead of `places`
+    of_waypoint: bool = False
 
 
 class GatewayLocation(Record, frozen=True):

@@ -7,7 +7,6 @@ import time
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from peerd.gateway.open_tunnels import encode_rules
 from peerd.gateway.revocations import revoked
 from peerd.identity import pem, x509_builder
 from peerd.identity.x509_builder import Issuer, utc
@@ -25,7 +24,7 @@ from peerd.transport.tls import TlsMaterial, public_key_sha256
 from tests.support.builders import cas
 from tests.support.builders.identities import START
 from tests.support.fakes import hand_made
-from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.envoys import StaticEnvoy, all_rules
 from tests.support.rigs.ports import address_block
 from tests.support.waiting import until
 
@@ -147,7 +146,7 @@ async def test_only_a_listed_waypoint_of_a_listed_cluster_goes_past_ours(tmp_pat
     cluster = GatewayCluster(PAST_WAYPOINT + GUARDED, "", audience(EAST), waypoints=listed)
     said, forged = {"x-istio-source": "waypoint"}, {"x-peerd-cluster": cluster.authority}
     async with running(tmp_path, audience(EAST)) as gateway:
-        await gateway.load_rules(encode_rules((), None, {}, (), (), past_waypoints=[cluster]))
+        await gateway.load_rules(all_rules((), None, {}, (), (), past_waypoints=[cluster]))
         assert await statuses(gateway, EAST, GUARDED, NOBODYS, headers=said) == [200, 503]
         assert await statuses(gateway, EAST, GUARDED, headers=forged) == [503]
         assert await statuses(gateway, NORTH, GUARDED, headers=said | forged) == [503]
@@ -165,7 +164,7 @@ def rules_for_easts_waypoint(way, withdrawn=(), *, same_policies=False):
         refused=(refused,) if way in {"hides", "circle"} else (),
         same_policies=(refused.issuer,) if same_policies else (),
     )
-    return encode_rules((), None, {}, withdrawn, (), past_waypoints=[cluster])
+    return all_rules((), None, {}, withdrawn, (), past_waypoints=[cluster])
 
 
 async def test_a_waypoint_is_refused_at_once_after_its_grant_and_later_after_a_fail_over(tmp_path):
@@ -267,7 +266,7 @@ async def test_a_foreign_waypoint_stays_refused_until_its_cluster_can_know_of_th
     cluster = GatewayCluster(PAST_WAYPOINT + OPEN, "", refused=(refused,))
     async with running(tmp_path, audience(EAST)) as gateway:
         for clusters, withdrawn in (([cluster], []), ([], []), ([], [NOBODYS])):
-            await gateway.load_rules(encode_rules((), None, {}, withdrawn, (), past_waypoints=clusters))
+            await gateway.load_rules(all_rules((), None, {}, withdrawn, (), past_waypoints=clusters))
             assert (await is_admitted(), await is_admitted(NORTH)) == (False, True)
         await until(is_admitted, what="the end of the refusal", pause=0.5)
 
@@ -285,7 +284,7 @@ async def test_our_own_callers_reach_only_the_mixed_names_that_their_egress_allo
     )
     egress = LocalEgress(((first, ""), (second, "shop")), namespaces, audience(NORTH).issuers)
     async with running(tmp_path, audience(EAST, NORTH), importers=importers) as gateway:
-        await gateway.load_rules(encode_rules((), None, {}, (), (), egress=egress))
+        await gateway.load_rules(all_rules((), None, {}, (), (), egress=egress))
         assert await answers("shop", "unknown") == [403, 403]
         assert await answers("shop", "web") == [403, 200]
         assert await answers("batch", "admin") == [403, 200], "the second name ignores other namespaces"

@@ -126,7 +126,7 @@ async def test_resets_of_open_tunnels_eject_no_pod_but_refusals_do(site):
                 await other.reset()
                 assert sum([await echoes(each) for each in tunnels]) == 5
         async with asyncio.timeout(PATIENCE):
-            while not await site.gateway.counter("envoy_cluster_outlier_detection_ejections_active"):
+            while "/failed_outlier_check" not in await site.gateway.admin("/clusters"):
                 await (await http.connect(BOTH, {})).close()
                 await asyncio.sleep(0.1)
 

@@ -13,7 +13,6 @@ from peerd.gateway import envoy_hop
 from peerd.gateway.envoy_groups import GROUP_HEADER
 from peerd.gateway.envoy_hop_routes import CLOSED_HEADER, PORT_HEADER
 from peerd.gateway.envoy_hop_xds import HopResources
-from peerd.gateway.open_tunnels import encode_rules
 from peerd.model.audience import Audience
 from peerd.model.gateway_config import (
     CHOSEN_CLUSTERS,
@@ -28,7 +27,7 @@ from peerd.model.subset_addresses import FIRST_SUBSET_PORT, SubsetRoute
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders.identities import material
 from tests.support.fakes import hand_made
-from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.envoys import StaticEnvoy, all_rules
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
 
@@ -70,6 +69,7 @@ async def running(folder, admitted="", refusals=None):
     *pods, waypoint = addresses.values()
     to_pods = OPEN, PAST_WAYPOINT + GUARDED, CHOSEN_CLUSTERS + OURS, CHOSEN_CLUSTERS + THEIRS
     gateway = StaticEnvoy(folder, dict.fromkeys(to_pods, pods) | {GUARDED: [waypoint]})
+    gateway.waypoints = {GUARDED}
     shown = {caller: material(gateway.ca, caller) for caller in (WAYPOINT, INGRESS)}
     issuer = public_key_sha256(x509.load_pem_x509_certificates(shown[INGRESS].certificate_chain)[1])
     gateway.groups = {addresses[name]: selector for name, selector in PODS.items()}
@@ -109,7 +109,7 @@ async def running(folder, admitted="", refusals=None):
 
         async def change(importers=None, **fields):
             await gateway.load_rules(
-                encode_rules((), importers, {}, (), (), past_waypoints=[replace(grant, **fields)])
+                all_rules((), importers, {}, (), (), past_waypoints=[replace(grant, **fields)])
             )
 
         async def opened(caller):

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
 from peerd.gateway.envoy_hop_xds import HopResources
-from peerd.gateway.open_tunnels import encode_rules
 from peerd.model.audience import Audience
 from peerd.model.gateway_config import (
     PAST_WAYPOINT,
@@ -21,7 +20,7 @@ from peerd.model.hop import HOP_PORT, HopCallers, HopChoice, HopRoute, HopTarget
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders.identities import material
 from tests.support.fakes import hand_made
-from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.envoys import StaticEnvoy, all_rules
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
 
@@ -59,7 +58,7 @@ async def test_only_a_known_hop_can_name_a_waypoint_and_only_its_real_caller(tmp
 
     async def know_hop(key):
         ways = [replace(way, hops=((GATEWAY_IDENTITY, key),)) for way in (granted, refused)]
-        await gateway.load_rules(encode_rules((), None, {}, (), (), past_waypoints=ways))
+        await gateway.load_rules(all_rules((), None, {}, (), (), past_waypoints=ways))
 
     async def statuses(address, caller, headers):
         shown = material(gateway.ca, caller)

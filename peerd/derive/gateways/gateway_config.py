@@ -4,7 +4,9 @@ The listeners come from Gateways of class `istio-eastwest`. The names that other
 our exports, and so do the endpoints of these names. Nothing else can be reached through a gateway.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
+
+from msgspec.structs import replace
 
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.alias_owners import age_rank
@@ -95,20 +97,24 @@ class PortEndpoints(Record, frozen=True):
     ports and one Pod changes, a gateway gets one message, not 200.
     """
 
-    names: tuple[tuple[int, str], ...]  # port, name of its endpoints
+    names: tuple[tuple[int, str, bool], ...]  # port, name of its endpoints, whether these are a waypoint's
     endpoints: tuple[GatewayEndpoints, ...]
 
 
 def clusters(
-    service: FederatedService, names: Mapping[int, str], aliases: Iterable[str]
+    service: FederatedService, names: Iterable[tuple[int, str, bool]], aliases: Iterable[str]
 ) -> dict[str, GatewayCluster]:
     """Return the authorities that callers can use for an exported service: each host with each port.
 
-    *names* maps each port to the name of its endpoints.
+    *names* are those of `PortEndpoints`.
     """
     hosts = service.open_hosts(*aliases)
-    authorities = {f"{host}:{port}": name for port, name in names.items() for host in hosts}
-    return {authority: GatewayCluster(authority, name) for authority, name in authorities.items()}
+    named = (
+        GatewayCluster(f"{host}:{port}", endpoints, enters_waypoint=of_waypoint)
+        for port, endpoints, of_waypoint in names
+        for host in hosts
+    )
+    return {cluster.authority: cluster for cluster in named}
 
 
 def for_audience(named: dict[str, GatewayCluster], service: FederatedService) -> dict[str, GatewayCluster]:
@@ -116,7 +122,7 @@ def for_audience(named: dict[str, GatewayCluster], service: FederatedService) ->
     if service.audience is None:
         return named
     chosen = (
-        GatewayCluster(CHOSEN_CLUSTERS + name, each.endpoints, service.audience)
+        replace(each, authority=CHOSEN_CLUSTERS + name, audience=service.audience)
         for name, each in named.items()
     )
     return {cluster.authority: cluster for cluster in chosen}
@@ -202,7 +208,7 @@ class GatewayConfig:
 
     def _clusters(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayCluster]:
         names = ctx.same(self._endpoint_names) or ()
-        return for_audience(clusters(service, dict(names), self._owned_aliases(ctx, service)), service)
+        return for_audience(clusters(service, names, self._owned_aliases(ctx, service)), service)
 
     def _owned_aliases(self, ctx: Context, service: FederatedService) -> tuple[str, ...]:
         """Return the aliases that *service* owns. If our services share an alias, the oldest owns it."""
@@ -215,7 +221,8 @@ class GatewayConfig:
         if scoped is None:
             return None
         numbers = [port.number for port in service.open_ports()]
-        prefers = () if scoped.info.service.has_waypoint else preference(service.distribution)
+        of_waypoint = scoped.info.service.has_waypoint
+        prefers = () if of_waypoint else preference(service.distribution)
         hosts = service.open_hosts(*self._owned_aliases(ctx, service))
         names: dict[int, str] = {}
         endpoints: list[GatewayEndpoints] = []
@@ -223,14 +230,13 @@ class GatewayConfig:
             # A new Envoy cluster waits for its endpoints, so they are renamed together with it.
             name = f"{'' if service.audience is None else CHOSEN_CLUSTERS}{key}:{ports[0]}"
             names |= dict.fromkeys(ports, name)
+            empty = GatewayEndpoints(name, hosts=hosts, ports=tuple(ports), of_waypoint=of_waypoint)
             if service.bridge and service.sidecars and not members:
                 bridge = bridge_name(Way.TO_SIDECARS, service.main_host, ports[0])
-                endpoints.append(GatewayEndpoints(name, hosts=hosts, ports=tuple(ports), bridge=bridge))
+                endpoints.append(replace(empty, bridge=bridge))
             else:
-                endpoints.append(
-                    GatewayEndpoints(name, places(members, prefers), prefers, hosts, tuple(ports))
-                )
-        return PortEndpoints(tuple((number, names[number]) for number in numbers), tuple(endpoints))
+                endpoints.append(replace(empty, places=places(members, prefers), prefers=prefers))
+        return PortEndpoints(tuple((to, names[to], of_waypoint) for to in numbers), tuple(endpoints))
 
     def _groups(
         self, ctx: Context, scoped: ScopedService, service: FederatedService

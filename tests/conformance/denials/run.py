@@ -19,7 +19,6 @@ import yaml
 from peerd.derive.commit import Commit
 from peerd.derive.local.mesh import ONLY
 from peerd.gateway.envoy_hop_xds import HopResources
-from peerd.gateway.open_tunnels import encode_rules
 from peerd.identity.pem import read_certificates
 from peerd.model.address import ip_text
 from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, GatewayListener, ListenerKind
@@ -41,7 +40,7 @@ from tests.support.fakes.fault_proxy import FaultProxy
 from tests.support.rigs.bare_istiod import ServedMirrors
 from tests.support.rigs.bare_istiod.istiod import MESH
 from tests.support.rigs.drafted import Stored
-from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.envoys import StaticEnvoy, all_rules
 from tests.support.rigs.subsets import SUBSET_IPS
 from tests.support.waiting import eventually
 
@@ -163,6 +162,7 @@ async def _start_gateway(stack, ca, address, derived):
     gateway = StaticEnvoy(
         folder, {name: [ip_text(to.address) for at in places[name] for to in at.endpoints] for name in ways}
     )
+    gateway.waypoints = {name for name, way in ways.items() if way.enters_waypoint}
     gateway.ca, gateway.block = ca, address.removesuffix(".1")
     every = (to for name in ways for at in places[name] for to in at.endpoints)
     gateway.groups = {ip_text(to.address): to.group for to in every if to.group}
@@ -174,7 +174,7 @@ async def _start_gateway(stack, ca, address, derived):
     await stack.enter_async_context(gateway.running())
     past = [way for name, way in ways.items() if name.startswith(PAST_WAYPOINT)]
     await gateway.load_rules(
-        encode_rules((), gateway.importers, gateway.audiences, (), (), past_waypoints=past, egress=egress)
+        all_rules((), gateway.importers, gateway.audiences, (), (), past_waypoints=past, egress=egress)
     )
 
 

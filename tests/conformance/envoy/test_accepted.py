@@ -33,27 +33,16 @@ from google.protobuf.unknown_fields import UnknownFieldSet
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
 from peerd.gateway.envoy_listeners import encode_listener
 from peerd.gateway.envoy_routes import encode_route
-from peerd.gateway.envoy_xds import TYPES, check_gateway, gateway_rules
-from peerd.identity.authentication import by_certificate, chain
-from peerd.identity.authorisation import Authorisation
 from peerd.model.config import ServeConfig
-from peerd.model.gateway_config import BOOTSTRAP_FILE, OwnGateway, envoy_command
-from peerd.model.identity import CallerKind, SpiffeId
-from peerd.model.resource import CLUSTER, DELTA_METHOD, ENDPOINT, LISTENER, ROUTE, ResourceChange
-from peerd.transport.http2 import Http2Server
-from peerd.transport.tls import FixedTls
-from peerd.xds.ads import AdsService
-from peerd.xds.connections import ConnectionRegistry
+from peerd.model.gateway_config import BOOTSTRAP_FILE, envoy_command
+from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, ResourceChange
 from peerd.xds.core.protobuf import decode_frame
-from peerd.xds.core.store import ResourceStore
-from peerd.xds.debug import DebugTypes
-from tests.support.builders.identities import material
-from tests.support.rigs.ads import SystemClock
 from tests.support.rigs.clusters import Cluster, put
-from tests.support.rigs.envoys import CONTROL_PLANE, make_ca, prepare, settings
+from tests.support.rigs.envoys import make_ca, prepare, settings
 from tests.support.rigs.gateways import ACCOUNT, envoy
 from tests.support.rigs.ports import address_block
 from tests.support.rigs.scenarios import Scenario
+from tests.support.rigs.served_envoy import served_envoy
 
 SCENARIOS = sorted((Path(__file__).parents[1] / "scenarios").glob("*.yaml"))
 MESSAGES = {
@@ -192,41 +181,9 @@ def test_an_unknown_envoy_field_is_noticed():
 async def test_envoy_accepts_the_configuration_over_xds(corpus, tmp_path):
     """One Envoy gets every state of every scenario, one after the other. It ACKs each revision."""
     block, states = corpus
-    store = ResourceStore(TYPES, "test")
-    registry = ConnectionRegistry()
-    ca = make_ca(tmp_path)
-    own = {f"istio-system/{ACCOUNT}": OwnGateway("istio-system", ACCOUNT, ACCOUNT)}
-    gateway = SpiffeId("cluster.local", "istio-system", ACCOUNT)
-
-    def check(node, caller):
-        check_gateway(node, caller, own)
-
-    service = AdsService(
-        store,
-        gateway_rules(),
-        authenticate=chain(by_certificate(CallerKind.GATEWAY, lambda: (gateway,))),
-        allowed=Authorisation((), "istio-system").allowed,
-        registry=registry,
-        debug=DebugTypes(registry, "peerd-0"),
-        clock=SystemClock(),
-        check=check,
-    )
-    await service.start()
-    server = Http2Server(
-        "127.0.0.1:0",
-        {DELTA_METHOD: service.handlers[DELTA_METHOD]},
-        tls=FixedTls(material(ca, str(CONTROL_PLANE))),
-    )
-    bound = await server.start()
-    own_settings = settings(tmp_path, xds=bound, block=block)
-    prepare(ca, own_settings)
-    log = tmp_path / "envoy.log"
-    with log.open("wb") as output:
-        process = await asyncio.create_subprocess_exec(
-            envoy(), *envoy_command(own_settings.concurrency), cwd=tmp_path, stdout=output, stderr=output
-        )
     revisions = 0
-    try:
+    async with served_envoy(tmp_path, block) as served:
+        registry, log = served.registry, served.log
         before = {}
         for state in states:
             changes = [ResourceChange(*key, None) for key in before.keys() - state.keys()]
@@ -234,15 +191,9 @@ async def test_envoy_accepts_the_configuration_over_xds(corpus, tmp_path):
             before = state
             if not changes:
                 continue
-            store.commit(changes)
-            service.window.publish()
+            served.publish(changes)
             revisions += 1
             await settled(registry, state, log.read_text, revisions)
-    finally:
-        process.terminate()
-        await process.wait()
-        await server.close(0)
-        await service.close()
     assert revisions > 100
     assert not registry.rejects, log.read_text()
     assert registry.pushes[ENDPOINT] > 100

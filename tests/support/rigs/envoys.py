@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import json
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -25,7 +25,7 @@ from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
 from peerd.gateway.envoy_listeners import encode_listener
 from peerd.gateway.envoy_routes import encode_route
 from peerd.gateway.envoy_secrets import write, write_secrets
-from peerd.gateway.open_tunnels import RULES
+from peerd.gateway.open_tunnels import RULES, WaypointRuleParts, encode_rules
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.certificate_client import Identity, read_identity
 from peerd.model.address import Locality, parse_ip
@@ -102,6 +102,14 @@ def prepare(ca: CaBundle, given: GatewaySettings) -> None:
     write(Path(given.directory), BOOTSTRAP_FILE, bootstrap(given))
 
 
+def all_rules(*given: Any, past_waypoints: Iterable[GatewayCluster] = (), **more: Any) -> list[Resource]:
+    """Return all tables of rules for open tunnels. The other arguments are those of `encode_rules`."""
+    parts = WaypointRuleParts()
+    changes = list(parts.changes((each.authority, each) for each in past_waypoints))
+    main = encode_rules(*given, parts=parts.versions, **more)
+    return [main, *(each.resource for each in changes if each.type_url == ROUTE and each.resource)]
+
+
 class StaticEnvoy:
     """An Envoy with all listeners and fixed clusters. It needs no peerd, so tests can check Envoy alone.
 
@@ -128,6 +136,7 @@ class StaticEnvoy:
         self.bridges: list[GatewayBridge] = []
         self.hop: list[ResourceChange] = []  # the resources of a local hop
         self.groups: dict[str, str] = {}  # the selector of each endpoint's group, by address
+        self.waypoints: set[str] = set()  # the authorities that lead to a waypoint
         self.other_pem: tuple[tuple[str, str], ...] = ()
         self._directory = directory
         self._clusters = clusters
@@ -182,6 +191,8 @@ class StaticEnvoy:
         (self._directory / "rules.pb").write_bytes(DiscoveryResponse(version_info="0").SerializeToString())
         (self._directory / "listeners.pb").write_bytes(self._listeners())
         for (authority_, addresses), for_envoys in product(self._clusters.items(), (False, True)):
+            if for_envoys and authority_ in self.waypoints:
+                continue
             places = self._places or (
                 GatewayPlace(
                     Locality(),
@@ -242,18 +253,24 @@ class StaticEnvoy:
             response.resources.add(type_url=LISTENER, value=decode_frame(encode_bridge(bridge).frame).payload)
         return response.SerializeToString()
 
-    async def load_rules(self, rules: Resource) -> None:
-        """Let Envoy load a result of `encode_rules`, which it would get from peerd."""
+    async def load_rules(self, tables: list[Resource]) -> None:
+        """Let Envoy load a result of `all_rules`, which it would get from peerd. Here it is one table."""
         written, new = self._directory / RULES, self._directory / "rules.new"
         before = written.exists() and written.read_text()
-        response = DiscoveryResponse()
-        response.resources.add(type_url=ROUTE, value=decode_frame(rules.frame).payload)
+        response, merged = DiscoveryResponse(), pb.RouteConfiguration(name=RULES)
+        for table in tables:
+            (host,) = pb.RouteConfiguration.FromString(decode_frame(table.frame).payload).virtual_hosts
+            merged.virtual_hosts.add(name=table.name, domains=[table.name], routes=host.routes)
+        response.resources.add(type_url=ROUTE, value=merged.SerializeToString())
         new.write_bytes(response.SerializeToString())
         new.rename(self._directory / "rules.pb")
         await until(lambda: written.exists() and written.read_text() != before, what="the rules")
 
+    async def admin(self, path: str) -> str:
+        return await ask(self._directory, "GET", path)
+
     async def statistics(self) -> str:
-        return await ask(self._directory, "GET", "/stats/prometheus")
+        return await self.admin("/stats/prometheus")
 
     async def counter(self, name: str) -> int:
         """Return the sum of the Prometheus metric *name* over all its labels."""
