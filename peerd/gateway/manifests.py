@@ -417,8 +417,8 @@ def _deployment(
         "initContainers": [{"name": "identity", **companion, "args": [*arguments, "--once"]}],
         "containers": [envoy, {"name": "companion", **companion, "args": arguments}],
         "volumes": [
-            # Keys stay in the Pod's memory: they are never written to a disk.
-            {"name": "gateway", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}},
+            # Keys stay in the Pod's memory, and never reach a disk. The rules for open tunnels are here too.
+            {"name": "gateway", "emptyDir": {"medium": "Memory", "sizeLimit": "128Mi"}},
             {"name": "token", "projected": {"sources": [{"serviceAccountToken": token}]}},
             {"name": "roots", "configMap": {"name": resources.ROOTS_CONFIG_MAP}},
         ],

@@ -268,7 +268,7 @@ spec:
       - name: gateway
         emptyDir:
           medium: Memory
-          sizeLimit: 16Mi
+          sizeLimit: 128Mi
       - name: token
         projected:
           sources:
