@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import fcntl
 import json
 import os
 import signal
@@ -197,6 +198,7 @@ class Cluster:
 def spawn(command: Sequence[str], log: Path) -> subprocess.Popen[bytes]:
     """Start a process that can outlive the demo, as --keep needs. asyncio would kill it with its loop."""
     with log.open("ab") as file:
+        fcntl.flock(file, fcntl.LOCK_SH)  # the process and its children inherit it, for wait.py
         return subprocess.Popen(  # noqa: S603 (our own command, or the user's)
             command,
             stdin=subprocess.DEVNULL,

@@ -14,6 +14,7 @@ from rich.console import Console
 
 from peerd.cli.parameters import Seconds
 from peerd.cli.terminal import fail
+from peerd.demo import wait
 from peerd.demo.application import write_manifests
 from peerd.demo.show import DemoError, Show
 from peerd.demo.story import Story
@@ -68,7 +69,7 @@ def demo(*, keep: bool, manifests: Path | None, serve_command: str, patience: fl
         code = asyncio.run(_run(Story(root, command, show, patience), root, show, keep=keep))
     except KeyboardInterrupt:
         code = 130
-    except asyncio.CancelledError:  # SIGTERM
+    except asyncio.CancelledError:  # SIGTERM or SIGHUP
         code = 143
     if code > 1 or (code == 0 and not keep):
         shutil.rmtree(root, ignore_errors=True)
@@ -86,7 +87,9 @@ async def _run(story: Story, root: Path, show: Show, *, keep: bool) -> int:
     started = time.monotonic()
     task = asyncio.current_task()
     assert task is not None  # noqa: S101 (asyncio.run gave us one)
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+    for number in (signal.SIGTERM, signal.SIGHUP):  # a closed terminal does not end our processes
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            asyncio.get_running_loop().add_signal_handler(number, task.cancel)
     kept = False
     try:
         await story.tell()
@@ -141,8 +144,10 @@ def _explain(story: Story, root: Path, show: Show) -> None:
             "SERVICE_ACCOUNT=ztunnel INSTANCE_IP=10.244.0.11"
         )
         show.command(f"tail -f {cluster.log}")
+    show.note("each page warns that two ztunnels are not connected: the demo has their Pods, but runs none")
     if story.missing:
         show.note("no gateways run here, so the pages say that calls cannot reach the other cluster")
     show.note("to end it all:")
     pids = " ".join(map(str, story.pids))
-    show.command(f"kill {pids} && rm -r {root}")
+    waiting = shlex.join((sys.executable, "-m", wait.__name__, str(root)))
+    show.command(f"kill {pids}; {waiting} && rm -r {shlex.quote(str(root))}")

@@ -89,22 +89,28 @@ def test_calls_reach_both_clusters_and_leave_the_dead_one(tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_kept_demo_keeps_its_gateways_and_pods_and_names_its_pages():
-    result = demo_with("", "--patience", "60", "--keep")
+def text_of(page):
+    with urlopen(page, timeout=60) as answer:
+        return re.sub("<[^>]*>", "", answer.read().decode())
+
+
+def test_a_kept_demo_explains_the_warnings_of_its_pages_and_ends_cleanly(tmp_path):
+    (folder := tmp_path / "a folder").mkdir()
+    result = demo_with("", "--patience", "60", "--keep", TMPDIR=str(folder))
     assert result.returncode == 0, result.stdout + result.stderr
-    ((pids, home),) = re.findall(r"kill ([\d ]+) && rm -r (\S+)", result.stdout)
+    ((end, pids),) = re.findall(r"(kill ([\d ]+);.*)", result.stdout)
     try:
         pages = re.findall(r"dashboard is (\S+)", result.stdout)
         for page, peer in zip(pages, ("west", "east"), strict=True):
-            with urlopen(page, timeout=60) as answer:
-                assert peer in answer.read().decode()
+            assert peer in text_of(page)
+            eventually(lambda page=page: re.search(r"look at 2 of \d clients", text_of(page)))
+        assert "two ztunnels are not connected" in result.stdout
         commands = [Path(f"/proc/{pid}/cmdline").read_text().split("\0")[3] for pid in pids.split()]
         assert commands == ["gateway", "gateway", "east", "west", "serve", "serve"]
     finally:
-        for pid in map(int, pids.split()):
-            os.kill(pid, signal.SIGTERM)
-        eventually(lambda: all(map(has_ended, pids.split())))
-        shutil.rmtree(home)
+        subprocess.run(["sh", "-c", end], check=True)
+    assert list(folder.iterdir()) == []
+    eventually(lambda: all(map(has_ended, pids.split())))
 
 
 @pytest.mark.parametrize(("sent", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])

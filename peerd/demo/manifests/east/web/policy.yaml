@@ -1,4 +1,4 @@
-# Only the storefront may call the catalog, wherever the storefront runs.
+# Only the storefront may call the catalog, wherever the storefront runs. Both clusters have this policy.
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
 metadata: {name: catalog-callers, namespace: books}
