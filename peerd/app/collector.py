@@ -38,8 +38,17 @@ async def collect_young_objects() -> None:
     """
     while True:
         await asyncio.sleep(_YOUNG_CHECK_SECONDS)
-        if len(gc.get_objects(0)) > _THRESHOLDS[0]:
+        if _count_young_objects() > _THRESHOLDS[0]:
             gc.collect(1)
+
+
+def _count_young_objects() -> int:
+    """Make, measure and free their list in one call, during which no other thread runs.
+
+    The list also refers to tuples that another thread is still filling, as `tuple(generator)` does. If that
+    thread finished one while the list exists, it would get a SystemError, and a debug page would answer 500.
+    """
+    return next(map(len, map(gc.get_objects, (0,))))
 
 
 def freeze_objects() -> None:

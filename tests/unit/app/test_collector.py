@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import sys
 from itertools import accumulate
 from operator import gt, mul
 
@@ -44,3 +45,20 @@ async def test_young_objects_that_replace_old_ones_are_collected_once_peerd_is_r
     await asyncio.sleep(0.05)
     tuning.cancel()
     assert len(gc.get_objects(0)) + len(gc.get_objects(1)) < 1000
+
+
+async def test_no_other_thread_can_run_while_young_objects_are_counted(monkeypatch):
+    """Threads switch where a call returns. A further reference would then break `tuple(generator)` there."""
+    monkeypatch.setattr(collector, "_YOUNG_CHECK_SECONDS", 0)
+    freeze_objects()
+    young: list[object] = []
+    references, former = set(), sys.getprofile()
+    counting = asyncio.ensure_future(collector.collect_young_objects())
+    sys.setprofile(lambda *_: references.add(sys.getrefcount(young)))
+    try:
+        for _ in range(3):
+            await asyncio.sleep(0)
+    finally:
+        sys.setprofile(former)
+        counting.cancel()
+    assert len(references) == 1
