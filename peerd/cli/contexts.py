@@ -17,7 +17,7 @@ from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
 from peerd.operate.clusters import Cluster, open_clusters
 from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NOT_ASKED, NotDoneError, explain
+from peerd.operate.errors import NOT_ASKED, NotDoneError, with_context
 
 kubeconfig_option = click.option(
     "--kubeconfig",
@@ -111,10 +111,10 @@ class Session(AsyncExitStack):
         try:
             yield
         except NotDoneError as error:
-            say(f"peerd: error: {error}", error=True)
+            say(f"peerd: error: {with_context(error)}", error=True)
             self.codes.append(error.exit_code)
         except (ApiError, ApiUnreachableError, PageError) as error:
-            say(f"peerd: error: {explain(error)}", error=True)
+            say(f"peerd: error: {with_context(error)}", error=True)
             self.codes.append(NOT_ASKED)
 
 

@@ -9,7 +9,7 @@ from peerd.operate.cluster_loss import read_loss
 from peerd.operate.clusters import has_context
 from peerd.operate.control_plane import PageError
 from peerd.operate.drain import gateways_of, plan_weight, report_connections
-from peerd.operate.errors import NotDoneError
+from peerd.operate.errors import NotDoneError, errors_of
 from peerd.operate.links import read_sides
 from peerd.operate.plan.executor import carry_out_and_tell
 
@@ -77,7 +77,7 @@ async def drain(
         say("Nothing was changed.")
         return
     for gateway in gateways:
-        with session.attempt():
+        with session.attempt(), errors_of(side.cluster.context):
             await carry_out_and_tell([plan_weight(side, gateway, weight, seconds)], say)
     if weight == 100 and not source and not session.codes:
         await report_connections(side, gateways, seconds, say)

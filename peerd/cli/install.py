@@ -5,14 +5,18 @@ import re
 import shlex
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import IO, NoReturn
 
 import click
 
 from peerd.cli.contexts import context_option, kubeconfig_option
 from peerd.cli.parameters import Duration, InputFile, choice
+from peerd.cli.questions import ask_on_terminal
 from peerd.cli.terminal import fail, say
+from peerd.kube.kubeconfig import CredentialsError
 from peerd.model.istio_faults import dotted
+from peerd.operate.clusters import current_context, has_context
 from peerd.operate.errors import FINDINGS, NotDoneError
 from peerd.operate.install import fit, script
 from peerd.operate.install.gitops import gitops
@@ -104,6 +108,7 @@ def install(
 
 
 def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
+    _ask_about_context(wanted, tools)
     say("Checking tools, versions, permissions and charts")
     found = Preflight(wanted, tools)
     found.look()
@@ -129,6 +134,22 @@ def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
     if wanted.implied.leaves_gateway:
         where = f" --context {shlex.quote(tools.context)}" if tools.context else ""
         say(f"Unless it has an east-west gateway, run `peerd multicluster expose{where}` next")
+
+
+def _ask_about_context(wanted: InstallFile, tools: Tools) -> None:
+    """Warn if the names of the contexts show a mistake. An empty cluster has no name to compare."""
+    with suppress(CredentialsError):  # kubectl will say what is wrong
+        current = current_context(tools.kubeconfig)
+        if not tools.context and current != wanted.cluster and has_context(tools.kubeconfig, wanted.cluster):
+            say(
+                f"peerd: warning: the current context is {current}, but there is also a context"
+                f" {wanted.cluster}; name the right one with --context",
+                error=True,
+            )
+            ask_on_terminal(
+                [f"Install cluster {wanted.cluster} in context {current}"],
+                "none fails, because the command refuses a cluster that has another name",
+            )
 
 
 def _stop(problems: Sequence[str], advice: str) -> NoReturn:

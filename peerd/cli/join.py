@@ -29,7 +29,7 @@ from peerd.operate.join.checks import findings, istio_faults
 from peerd.operate.join.entrance import public_addresses
 from peerd.operate.join.generated_files import Output, cluster_file
 from peerd.operate.join.generating import plan_files
-from peerd.operate.join.leaving import FORGET, plan_leave
+from peerd.operate.join.leaving import FORGET, plan_leave, read_for_leave
 from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Plan, Site, read_site
 from peerd.operate.join.values import CONTEXTS, NAMES
@@ -322,12 +322,12 @@ async def leave(
     options = Options(say, session.kubeconfig, patience, restart=not no_restart, force=force)
     try:
         clusters = await session.open(contexts + peers)
-        leaving = [await read_site(cluster, options) for cluster in clusters if cluster.context not in peers]
+        leaving = [await read_for_leave(each, options) for each in clusters if each.context not in peers]
     except (ApiError, ApiUnreachableError, CredentialsError):
         if peers and not lost:
             say(f"Note: {FORGET}", error=True)
         raise
-    staying = [await read_site(each, options) for each in clusters if each.context in peers]
+    staying = [await read_for_leave(each, options, stays=True) for each in clusters if each.context in peers]
     plan, dialogue = await plan_leave(leaving, staying, lost), Dialogue(session, clusters)
     if await dialogue.offer(plan, options, dry_run=dry_run, yes=yes):
         dialogue.conclude(plan)

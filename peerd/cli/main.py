@@ -28,10 +28,11 @@ _HELPS = {
 _SECTIONS = {"check": "Commands", "dashboard": "More commands", "serve": "Commands that run in a cluster"}
 _MODULES = {"demo": "peerd.demo.command", "leave": "peerd.cli.join", "completion": "peerd.cli.main"}
 _ALIASES = {"ps": "proxy-status"}
+INTERRUPTED = "Interrupted. It is safe to run the command again."
 
 
 class _Commands(LazyGroup):
-    """Escapes control characters in click's errors, because those errors quote the user's arguments."""
+    """Escapes control characters in click's errors, which quote the user's arguments, and answers Ctrl-C."""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         return super().get_command(ctx, _ALIASES.get(cmd_name, cmd_name))
@@ -54,6 +55,12 @@ class _Commands(LazyGroup):
 
             error.message = printable(error.message, keep="\n")  # type: ignore[misc] # final by its type only
             raise
+        except (KeyboardInterrupt, click.Abort) as error:
+            # A prompt turns both Ctrl-C and the end of its input into Abort.
+            if isinstance(error, click.Abort) and not isinstance(error.__context__, KeyboardInterrupt):
+                raise
+            click.echo(f"\n{INTERRUPTED}", err=True)
+            ctx.exit(1)
 
 
 _IMAGE = f"registry.example.com/peerd:{__version__}"

@@ -2,9 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
-import click
-
 from peerd.cli.contexts import Session
+from peerd.cli.questions import confirm
 from peerd.cli.terminal import say
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import FINDINGS, TooEarlyError
@@ -45,7 +44,7 @@ class Dialogue:
         if dry_run and not plan.problems:
             self._chores(plan, "To do afterwards")
             say("Nothing was changed. To carry out this plan, run the command without --dry-run.")
-        elif plan.problems or not (yes or click.confirm("Carry out this plan?")):
+        elif plan.problems or not (yes or confirm("Carry out this plan?")):
             say("Nothing was changed.")
             self._session.codes.append(FINDINGS)
         else:

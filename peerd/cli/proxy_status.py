@@ -8,7 +8,7 @@ from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.parameters import choice
 from peerd.cli.terminal import say, say_json, say_table
 from peerd.operate import proxy_status as read
-from peerd.operate.errors import FINDINGS
+from peerd.operate.errors import FINDINGS, errors_of
 from peerd.operate.pages import MESH, TRAFFIC, Flows, MeshRow
 
 _EXAMPLES = """\b
@@ -69,7 +69,7 @@ async def proxy_status(
     members: list[dict[str, Any]] = []
     traffic: dict[str, Any] = {"flows": None, "clusters": []}
     for cluster in clusters:
-        with session.attempt():
+        with session.attempt(), errors_of(cluster.context):
             clients += await read.read_clients(cluster)
     with session.attempt():
         members = await read.read_mesh(clusters[0]) if mesh else []
@@ -100,7 +100,7 @@ async def proxy_status(
         say_table(read.rows(clients, verbose=verbosity > 0))
     elif not session.codes:
         say(f"All {total} clients are up to date." if total else "There are no clients.")
-    with session.attempt():
+    with session.attempt(), errors_of(clusters[0].context):
         _say_mesh(MESH.decode(members), TRAFFIC.decode(traffic))
 
 

@@ -8,6 +8,7 @@ from functools import partial
 import click
 
 from peerd.cli.contexts import Names, Session, with_session
+from peerd.cli.main import INTERRUPTED
 from peerd.cli.parameters import Duration, Text, choice
 from peerd.cli.terminal import fail, say, say_json, say_table
 from peerd.model import forms
@@ -99,6 +100,7 @@ async def test(
         for line in report.text(result):
             say(line)
     if result.interrupted:
+        say(INTERRUPTED, error=True)
         session.codes.append(_INTERRUPTED)
     elif not result.has_passed:
         session.codes.append(FINDINGS if result.has_failed else NOT_ASKED)

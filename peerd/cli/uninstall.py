@@ -2,6 +2,8 @@
 
 import asyncio
 import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 
 import click
 
@@ -14,12 +16,13 @@ from peerd.kube.client import KubeClient
 from peerd.kube.http import Credentials, HttpTransport
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
+from peerd.operate.clusters import open_clusters
 from peerd.operate.uninstall import StillRunningError, Uninstall
 
 _EXAMPLE = """
     \b
     Example, before you delete peerd's manifests (helm runs it for you):
-      peerd uninstall --kubeconfig ~/.kube/config --deployment peerd
+      peerd uninstall --kubeconfig ~/.kube/config --context east --deployment peerd
 """
 
 
@@ -29,7 +32,7 @@ _EXAMPLE = """
     default="",
     metavar="FILE",
     type=click.Path(),
-    show_default="this Pod's service account",
+    show_default="with --context, that of kubectl; else this Pod's service account",
     help="The kubeconfig of the cluster.",
 )
 @context_option
@@ -65,20 +68,30 @@ def uninstall(
     """
 
     async def run() -> None:
-        credentials = Credentials(kubeconfig, context)
-        await credentials.load()
-        transport = HttpTransport(credentials)
-        try:
-            cleaner = Uninstall(KubeClient(transport), system_namespace, say)
+        async with _open(kubeconfig, context) as (client, where):
+            cleaner = Uninstall(client, system_namespace, say)
             steps = await cleaner.plan(deployment, purge=purge)
             if not yes:
-                ask_on_terminal(steps, "those from and to other clusters FAIL")
+                ask_on_terminal([f"In {where}:", *steps], "those from and to other clusters FAIL")
             await cleaner.run(deployment, purge=purge, patience=patience)
-        finally:
-            await transport.close()
 
     try:
         asyncio.run(run())
     except (ApiError, ApiUnreachableError, CredentialsError, StillRunningError) as error:
         fail(str(error))
     sys.exit(0)
+
+
+@asynccontextmanager
+async def _open(kubeconfig: str, context: str) -> AsyncIterator[tuple[KubeClient, str]]:
+    """Yield a client and the cluster's name. Only without both options is that the cluster of this Pod."""
+    if kubeconfig or context:
+        async with open_clusters(kubeconfig, [context] if context else []) as (cluster,):
+            yield cluster.client, str(cluster)
+        return
+    credentials = Credentials()
+    await credentials.load()
+    try:
+        yield KubeClient(HttpTransport(credentials)), "the cluster of this Pod"
+    finally:
+        await credentials.close()

@@ -7,9 +7,10 @@ import click
 from peerd.cli.contexts import Session, choose_pairs, contexts_option, with_session
 from peerd.cli.manifests import directory_option, show_file
 from peerd.cli.parameters import Duration
+from peerd.cli.questions import confirm
 from peerd.cli.terminal import fail, say
 from peerd.model.printable import some
-from peerd.operate.errors import FINDINGS
+from peerd.operate.errors import FINDINGS, errors_of
 from peerd.operate.links import read_sides
 from peerd.operate.plan.files import for_kubectl
 from peerd.operate.unlink import delete_all, deletion, links_between, read_effect, sentences
@@ -69,7 +70,7 @@ async def unlink(
             show_file(for_kubectl(side.name, [deletion(side, link) for link in group]), directory)
         return
     for side, group in links:
-        with session.attempt():
+        with session.attempt(), errors_of(side.cluster.context):
             for line in sentences(side, group, await read_effect(side, group)):
                 say(line)
     count = sum(len(group) for _, group in links)
@@ -78,7 +79,7 @@ async def unlink(
             say("There is nothing to unlink.")
             if gone and (peers := sorted({link.peer for side in sides for link in side.links})):
                 say(f'No link leads to "{gone}". There are links to {some(peers)}.')
-    elif yes or click.confirm("Delete 1 link?" if count == 1 else f"Delete {count} links?"):
+    elif yes or confirm("Delete 1 link?" if count == 1 else f"Delete {count} links?"):
         await delete_all(links, drain_seconds, say, session.attempt)
     else:
         session.codes.append(FINDINGS)

@@ -27,6 +27,8 @@ TOO_MANY_REQUESTS = 429
 class ApiUnreachableError(Exception):
     """The API server gave no response: a failed or broken connection, a TLS error, or a timeout."""
 
+    context = ""  # as in Response
+
 
 class Response(Record, frozen=True):
     """A response: HTTP status, body, and the seconds of `Retry-After` (0 without that header)."""
@@ -34,6 +36,8 @@ class Response(Record, frozen=True):
     status: int
     body: bytes
     retry_after: float = 0.0
+    context: str = ""
+    """The kubeconfig's name for the server, if a command talks to several."""
 
 
 class ApiTransport(Protocol):
@@ -86,6 +90,7 @@ class ApiError(Exception):
         self.status = response.status
         self.reason = status.reason
         self.retry_after = response.retry_after
+        self.context = response.context
 
 
 def is_absent(response: Response) -> bool:

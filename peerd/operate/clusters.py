@@ -5,10 +5,27 @@ import os
 import shlex
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Any
 
+from msgspec.structs import replace
+
+from peerd.kube.base import Response
 from peerd.kube.client import KubeClient
 from peerd.kube.http import Credentials, HttpTransport
 from peerd.kube.kubeconfig import CredentialsError, read_kubeconfig
+from peerd.operate.errors import errors_of
+
+
+class _NamedTransport(HttpTransport):
+    """Marks responses and errors with their context, so that no caller can forget which cluster failed."""
+
+    def __init__(self, context: str, credentials: Credentials) -> None:
+        super().__init__(credentials)
+        self._context = context
+
+    async def request(self, method: str, path: str, **options: Any) -> Response:
+        with errors_of(self._context):
+            return replace(await super().request(method, path, **options), context=self._context)
 
 
 class Cluster:
@@ -23,7 +40,7 @@ class Cluster:
         self.system_namespaces = system_namespaces
         self.context = context
         self.credentials = credentials
-        self.client = KubeClient(HttpTransport(credentials))
+        self.client = KubeClient(_NamedTransport(context, credentials))
 
     def __str__(self) -> str:
         return f"context {self.context}"
@@ -60,13 +77,20 @@ async def open_clusters(
         for name in names:
             credentials = Credentials(files, name)
             stack.push_async_callback(credentials.close)
-            await credentials.load()
+            try:
+                await credentials.load()
+            except CredentialsError as error:
+                raise CredentialsError(f"context {name}: {error}") from error
             clusters.append(Cluster(name, credentials, system_namespaces))
         yield tuple(clusters)
 
 
 def has_context(kubeconfig: str, name: str) -> bool:
     return name in read_kubeconfig(_files(kubeconfig)).contexts
+
+
+def current_context(kubeconfig: str) -> str:
+    return read_kubeconfig(_files(kubeconfig)).current
 
 
 def default_namespace(kubeconfig: str, context: str) -> str:

@@ -1,30 +1,34 @@
 """The peerd Pods of a cluster, and their debug pages."""
 
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import msgspec
 
 from peerd.kube.resources import POD
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster, peerd_command
-from peerd.operate.errors import NotDoneError
+from peerd.operate.errors import CommandError, NotDoneError, errors_of
 from peerd.operate.namespaces import OPTION, peerd_namespaces
 from peerd.operate.port_forward import PortForward, RequestError
 from peerd.operate.trees import Tree, is_ready, label
 
-_SELECTOR = "app.kubernetes.io/name=peerd"
+PEERDS = "app.kubernetes.io/name=peerd"
 _HTTP_PORT_NAME = "http-monitoring"
 _HTTP_PORT = 15014
 
-EMERGENCY_STOP = (
+_STOP_IN_ADDON = (
     "to keep a cluster's calls at home while its peerd is down in mode addon, follow"
-    " docs/platform/emergency-stop.md, which takes the Secret peerd-mirrors away from istiod; in mode"
-    " standalone, new Pods can call nothing until peerd is back (docs/platform/standalone.md)"
+    " docs/platform/emergency-stop.md, which takes the Secret peerd-mirrors away from istiod"
+)
+_STOP_IN_STANDALONE = (
+    "in mode standalone, new Pods can call nothing until peerd is back (docs/platform/standalone.md)"
 )
 
 
-class PageError(Exception):
+class PageError(CommandError):
     """A debug page could not be read. The message says why."""
 
 
@@ -45,7 +49,7 @@ class Replica(Record, frozen=True):
 
 async def find_replicas(cluster: Cluster) -> tuple[Replica, ...]:
     """Return the running peerd Pods, ready ones first; raises ApiError and others."""
-    namespaces, labelled = await peerd_namespaces(cluster), await cluster.client.list(POD, labels=_SELECTOR)
+    namespaces, labelled = await peerd_namespaces(cluster), await cluster.client.list(POD, labels=PEERDS)
     pods = (tree for tree in labelled if tree["metadata"]["namespace"] in namespaces)
     replicas = (_replica(tree) for tree in pods if tree.get("status", {}).get("phase") == "Running")
     return tuple(sorted(replicas, key=_preference))
@@ -58,11 +62,13 @@ def _preference(replica: Replica) -> tuple[bool, bool, str, str]:
 
 async def running_replicas(cluster: Cluster) -> tuple[Replica, ...]:
     """Return the Pods in which peerd runs. One that keeps crashing has the phase Running too."""
-    replicas = tuple(pod for pod in await find_replicas(cluster) if pod.ready or not _has_crashed(pod))
+    found = await find_replicas(cluster)
+    replicas = tuple(pod for pod in found if pod.ready or not _has_crashed(pod))
     if not replicas:
         raise NotDoneError(
             f"context {cluster.context}: no peerd runs there {await searched(cluster)}; "
-            f"`{peerd_command('check', [cluster.context])}` says what to do; {EMERGENCY_STOP}"
+            f"`{peerd_command('check', [cluster.context])}` says what to do; "
+            f"{emergency_stop(pod.tree for pod in found)}"
         )
     return replicas
 
@@ -72,9 +78,29 @@ def _has_crashed(replica: Replica) -> bool:
     return bool(states) and not any("running" in state for state in states)
 
 
-def with_emergency_stop(problem: str, replicas: Iterable[Replica]) -> str:
+def mode_of(workload: Tree) -> str:
+    """Return the mode in the arguments of a Pod or Deployment of peerd, or "" if they name none."""
+    spec = workload.get("spec") or {}
+    pod = spec["template"]["spec"] if "template" in spec else spec
+    words = " ".join(word for each in pod.get("containers", ())[:1] for word in each.get("args") or ())
+    return found[1] if (found := re.search(r"--mode[= ](\w+)", words)) else ""
+
+
+def emergency_stop(workloads: Iterable[Tree]) -> str:
+    """Return the advice for a peerd that is down. If its *workloads* show no mode, give that for both."""
+    modes = set(map(mode_of, workloads))
+    if modes == {RunMode.ADDON}:
+        return _STOP_IN_ADDON
+    if modes == {RunMode.STANDALONE}:
+        return _STOP_IN_STANDALONE
+    return f"{_STOP_IN_ADDON}; {_STOP_IN_STANDALONE}"
+
+
+def with_emergency_stop(problem: str, replicas: Sequence[Replica]) -> str:
     """Add the way out to a *problem* if no replica is ready."""
-    return problem if any(replica.ready for replica in replicas) else f"{problem}; {EMERGENCY_STOP}"
+    if any(replica.ready for replica in replicas):
+        return problem
+    return f"{problem}; {emergency_stop(replica.tree for replica in replicas)}"
 
 
 async def searched(cluster: Cluster) -> str:
@@ -102,12 +128,13 @@ async def read_page(cluster: Cluster, replica: Replica, page: str, **query: str)
     body = await read_from_pod(
         cluster, replica.namespace, replica.name, replica.port, f"/debug/{page}", **query
     )
-    try:
-        return msgspec.json.decode(body)
-    except msgspec.DecodeError as error:
-        raise PageError(
-            f"Pod/{replica.namespace}/{replica.name} /debug/{page}: is not JSON: {error}"
-        ) from error
+    with errors_of(cluster.context):
+        try:
+            return msgspec.json.decode(body)
+        except msgspec.DecodeError as error:
+            raise PageError(
+                f"Pod/{replica.namespace}/{replica.name} /debug/{page}: is not JSON: {error}"
+            ) from error
 
 
 class RemoteCluster(Record, frozen=True, rename="camel"):
@@ -122,10 +149,11 @@ async def read_remote_clusters(cluster: Cluster, istiod: Tree) -> list[RemoteClu
     """Return the clusters that a Pod of istiod reads; raises PageError."""
     namespace, name = istiod["metadata"]["namespace"], istiod["metadata"]["name"]
     body = await read_from_pod(cluster, namespace, name, _HTTP_PORT, "/debug/clusterz")
-    try:
-        return msgspec.json.decode(body, type=list[RemoteCluster] | None) or []
-    except msgspec.DecodeError as error:
-        raise PageError(f"Pod/{namespace}/{name} /debug/clusterz: {error}") from error
+    with errors_of(cluster.context):
+        try:
+            return msgspec.json.decode(body, type=list[RemoteCluster] | None) or []
+        except msgspec.DecodeError as error:
+            raise PageError(f"Pod/{namespace}/{name} /debug/clusterz: {error}") from error
 
 
 async def read_from_pod(
@@ -138,9 +166,10 @@ async def read_from_pod(
         except RequestError as error:
             is_old = error.status == 404 and path.startswith("/debug/")
             why = "this peerd is too old for that page; upgrade it" if is_old else error
-            raise (NoSuchPageError if is_old else PageError)(
-                f"Pod/{namespace}/{pod} {path}: {why}"
-            ) from error
+            with errors_of(cluster.context):
+                raise (NoSuchPageError if is_old else PageError)(
+                    f"Pod/{namespace}/{pod} {path}: {why}"
+                ) from error
 
 
 async def read_name_rows(

@@ -3,6 +3,7 @@
 import asyncio
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
+from itertools import chain
 
 from peerd.kube.resources import GATEWAY, POD
 from peerd.model.gateway_config import BRIDGED_CLUSTERS, SIDECAR_CLUSTERS, STATS_PATH, STATS_PORT
@@ -31,7 +32,9 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
     east-west gateways of *cluster*. Raises NotDoneError if there are no such Gateways.
     """
     where = source or cluster
-    side = next((each for each in sides if where in {each.name, each.cluster.context}), None)
+    # A context's name may stand for its cluster, unless that cluster knows a peer of this name.
+    by_context = (each for each in sides if each.cluster.context == where and not each.links_to(where))
+    side = next(chain((each for each in sides if each.name == where), by_context), None)
     if side is None:
         names = ", ".join(f'"{each.name}"' for each in sides) or "no cluster"
         raise NotDoneError(f'the contexts lead to {names}, not to "{where}"; add --context for "{where}"')

@@ -1,9 +1,10 @@
 """Errors of the operators' commands."""
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 
-from peerd.kube.base import ApiError
+from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.permissions import refused_right
 
 FINDINGS = 1
@@ -16,7 +17,13 @@ Attempt = Callable[[], AbstractContextManager[None]]
 """Returns a context manager that catches and reports an error. The command continues with other clusters."""
 
 
-class NotDoneError(Exception):
+class CommandError(Exception):
+    """`context` is that of the cluster which the error is about, once `errors_of` has noted it."""
+
+    context = ""
+
+
+class NotDoneError(CommandError):
     """The command is not possible, or did not succeed in time. The message has the reason and the fix."""
 
     def __init__(self, message: str, exit_code: int = FINDINGS) -> None:
@@ -37,10 +44,28 @@ def explain(error: Exception) -> str:
     return f"{error}; ask for the right to {missing.right}" if missing else str(error)
 
 
+def with_context(error: CommandError | ApiError | ApiUnreachableError) -> str:
+    """Return the text of an error, which begins with its context unless it names that already."""
+    text = explain(error)
+    is_named = re.search(rf'(context |cluster "){re.escape(error.context)}(?![-\w.])', text)
+    return text if is_named or not error.context else f"context {error.context}: {text}"
+
+
+@contextmanager
+def errors_of(context: str) -> Iterator[None]:
+    """Note the *context* in each error that has none yet."""
+    try:
+        yield
+    except (CommandError, ApiError, ApiUnreachableError) as error:
+        error.context = error.context or context
+        raise
+
+
 @contextmanager
 def refusals_of(where: str, exit_code: int = FINDINGS) -> Iterator[None]:
     """Turn a refusal of the API server into a NotDoneError that begins with *where*."""
     try:
         yield
     except ApiError as error:
-        raise NotDoneError(f"{where}: {explain(error)}", exit_code) from error
+        with errors_of(error.context):
+            raise NotDoneError(f"{where}: {explain(error)}", exit_code) from error

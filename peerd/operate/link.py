@@ -16,7 +16,7 @@ from peerd.operate.apply import owner_of, plan_gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
 from peerd.operate.describe import describe
-from peerd.operate.errors import Attempt, NotDoneError
+from peerd.operate.errors import Attempt, NotDoneError, errors_of
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Link, Side, problem_of, read_sides
 from peerd.operate.pins import plan_new_pin
@@ -84,10 +84,11 @@ async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attem
     """Return all links that are possible, and report why the other links are not possible."""
     sides = {side.cluster.context: side for side in await read_sides(clusters, attempt)}
     for side, card in product(sides.values(), wanted.cards):
-        check(side, card)  # otherwise the other clusters would take the card for this one
+        with errors_of(side.cluster.context):
+            check(side, card)  # otherwise the other clusters would take the card for this one
     own: dict[str, Card] = {}
     for target in dict.fromkeys(target for _, target in wanted.pairs if target in sides):
-        with attempt():
+        with attempt(), errors_of(target):
             own[target] = await describe(sides[target].cluster, sides[target].overview, wanted.namespace)
     known = [of_overview(side.overview) for side in sides.values()]
     check_consent(wanted.consent, [*known, *map(of_card, wanted.cards)])
@@ -98,7 +99,7 @@ async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attem
     planned = []
     for source, card, far_side in requested:
         if source in sides:
-            with attempt():
+            with attempt(), errors_of(source):
                 planned.append(await plan(sides[source], card, wanted, far_side))
     return planned
 

@@ -17,6 +17,7 @@ from peerd.model.record import Record
 from peerd.model.routing import PathQuality, Reason
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, Replica, read_name_rows, read_page
+from peerd.operate.errors import errors_of
 
 T = TypeVar("T")
 
@@ -46,7 +47,8 @@ class Page(Generic[T]):
 
     async def read(self, cluster: Cluster, replica: Replica) -> T:
         """Ask *replica* for the page; raises PageError."""
-        return self.decode(await read_page(cluster, replica, self.name))
+        with errors_of(cluster.context):
+            return self.decode(await read_page(cluster, replica, self.name))
 
 
 class Part(Record, frozen=True, rename="camel"):
@@ -254,4 +256,5 @@ DIAGNOSTICS = Page("diagnostics", list[Diagnostic])
 
 async def read_names(cluster: Cluster, replica: Replica, gateways: Iterable[str] = ()) -> list[NameRow]:
     """Return all names, or at least those that come through *gateways*; raises PageError."""
-    return NAMES.decode({"names": await read_name_rows(cluster, replica, gateways)}).names
+    with errors_of(cluster.context):
+        return NAMES.decode({"names": await read_name_rows(cluster, replica, gateways)}).names

@@ -37,6 +37,8 @@ from peerd.kube.resources import (
 from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE, is_generated
 from peerd.model.keys import GENERATED_LABEL, INVENTORY_LABEL
 from peerd.model.mirror_secret import MIRRORS_LABEL, mirror_secret
+from peerd.model.mode import RunMode
+from peerd.operate.control_plane import PEERDS, mode_of
 from peerd.operate.namespaces import OPTION, installed_in
 from peerd.operate.trees import Tree, key_of
 
@@ -88,14 +90,16 @@ class Uninstall:
         """Objects go in all namespaces, so a wrong system namespace must not hide a peerd."""
         for namespace in (self._namespace, *await installed_in(self._client)):
             for tree in filter(_replicas, await self._peerds(namespace)):
+                may_have_joined = mode_of(tree) in {RunMode.ADDON, ""}
+                first = "If `peerd join` installed it, run `peerd leave`. Otherwise run"
                 raise StillRunningError(
-                    f"peerd still runs as Deployment {key_of(tree)}, so nothing was deleted. If `peerd join`"
-                    " installed it, run `peerd leave`. Otherwise run `helm uninstall`, or add"
+                    f"peerd still runs as Deployment {key_of(tree)}, so nothing was deleted."
+                    f" {first if may_have_joined else 'Run'} `helm uninstall`, or add"
                     f" `{OPTION} {namespace} --deployment {tree['metadata']['name']}`"
                 )
 
     async def _peerds(self, namespace: str) -> list[Tree]:
-        return await self._list(DEPLOYMENT, namespace, labels="app.kubernetes.io/name=peerd")
+        return await self._list(DEPLOYMENT, namespace, labels=PEERDS)
 
     async def run(self, deployment: str, *, purge: bool, patience: float) -> None:
         """Stop *deployment*, then remove everything that peerd wrote.

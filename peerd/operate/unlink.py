@@ -12,7 +12,7 @@ from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.control_plane import running_replicas
 from peerd.operate.drain import plan_weight
-from peerd.operate.errors import Attempt, NotDoneError
+from peerd.operate.errors import Attempt, NotDoneError, errors_of
 from peerd.operate.links import Link, Side
 from peerd.operate.pages import NameRow, read_names
 from peerd.operate.plan.executor import carry_out_and_tell
@@ -68,7 +68,7 @@ def links_between(
         if source in by_context:
             side = by_context[source]
             for link in side.links_to(by_context[target].name if target in by_context else target):
-                with attempt():
+                with attempt(), errors_of(source):
                     _check_owner(side, link)
                     links_by_context.setdefault(source, []).append(link)
     return [(by_context[context], links) for context, links in links_by_context.items()]
@@ -138,7 +138,7 @@ async def delete_all(
     flat = [(side, link) for side, group in links for link in group]
     if drain_seconds:
         for side, link in flat:
-            with attempt():
+            with attempt(), errors_of(side.cluster.context):
                 await carry_out_and_tell([plan_weight(side, link.tree, 100)], say)
         await asyncio.sleep(drain_seconds)
     for side, link in flat:

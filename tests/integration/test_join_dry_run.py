@@ -13,7 +13,7 @@ from peerd.operate.plan.executor import dry_run
 from peerd.operate.plan.steps import Step, Write, delete, patch
 from tests.support.apiserver.client import ApiFailure
 from tests.support.apiserver.webhook import adding_keys
-from tests.support.fakes.running_istio import SYSTEM, recorded, root_pem, self_signed, tree_of
+from tests.support.fakes.running_istio import PROXY_CONFIGS, SYSTEM, recorded, root_pem, self_signed, tree_of
 from tests.support.helm import CHARTS, helm
 from tests.support.helm.build import built
 from tests.support.rigs.documented import run_in_bash
@@ -24,18 +24,6 @@ from tests.support.waiting import until
 JOIN = "join", "--context=east", "--image=peerd:1", "--set-istiod-flags", "--yes", "--wait=0"
 DESCRIPTION = "cluster: east\nnetwork: east-net\nversion: 1.31.6\n"
 ADMISSION = "admissionregistration.k8s.io/v1"
-_ANYTHING = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-PROXY_CONFIGS = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": "proxyconfigs.networking.istio.io"},
-    "spec": {
-        "group": "networking.istio.io",
-        "names": {"kind": "ProxyConfig", "plural": "proxyconfigs"},
-        "scope": "Namespaced",
-        "versions": [{"name": "v1beta1", "served": True, "storage": True, "schema": _ANYTHING}],
-    },
-}
 
 
 @pytest.fixture(autouse=True)

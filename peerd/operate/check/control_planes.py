@@ -19,7 +19,7 @@ from peerd.operate.check.facts import ClusterFacts, Mesh, containers
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.check.istio_releases import advice
 from peerd.operate.check.problems import finding_of
-from peerd.operate.control_plane import EMERGENCY_STOP
+from peerd.operate.control_plane import emergency_stop
 from peerd.operate.overview import BASICS, Writer
 from peerd.operate.pages import MIRRORS
 from peerd.operate.trees import annotation, key_of
@@ -136,7 +136,8 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     problem = kind(f"Lease/{here.system_namespaces[0]}/peerd", "spec.holderIdentity", fix)
     works = "ztunnels and peers are served; status, Events and new global names are delayed"
     if conditions_only.is_down(here):
-        works = f"proxies keep their endpoints, but no call leaves a peer that fails; {EMERGENCY_STOP}"
+        advice = emergency_stop(here.objects.get("peerd deployments", ()))
+        works = f"proxies keep their endpoints, but no call leaves a peer that fails; {advice}"
     yield line_of([found(problem, reason=reason, since=renewed, works=works)])
 
 

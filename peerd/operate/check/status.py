@@ -15,7 +15,7 @@ from peerd.operate.check.findings import Finding
 from peerd.operate.check.report import Report, Section, merged, total
 from peerd.operate.check.services import exported
 from peerd.operate.clusters import peerd_command
-from peerd.operate.control_plane import EMERGENCY_STOP
+from peerd.operate.control_plane import emergency_stop
 from peerd.operate.errors import FINDINGS, NOT_ASKED
 from peerd.operate.links import Link, problem_of
 from peerd.operate.overview import BASICS
@@ -58,7 +58,7 @@ def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[s
         if not (here.problem or here.awaits_join or is_asked(here)) and (why := _why_unknown(here)):
             yield f"  Its conditions give no verdict: {why}"
         if is_down(here) and not here.awaits_join:
-            yield f"  No call fails over; {EMERGENCY_STOP}"
+            yield f"  No call fails over; {emergency_stop(here.objects.get('peerd deployments', ()))}"
         with suppress(UnknownError):
             yield from _peers(here, mesh, section)
     yield ""

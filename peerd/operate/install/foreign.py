@@ -11,9 +11,9 @@ from peerd.kube.kubeconfig import CredentialsError
 from peerd.kube.resources import OPERATOR_CA, SECRET
 from peerd.operate.clusters import Cluster, open_clusters
 from peerd.operate.errors import NotDoneError
+from peerd.operate.install.guards import ISTIODS, MANAGER
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.running_istio import Istio, NoIstiodError, read_istio
-from peerd.operate.install.script import ISTIODS, MANAGER
 from peerd.operate.plan.tools import Tools, ask
 from peerd.operate.trees import NAMESPACE
 

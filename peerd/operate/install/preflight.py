@@ -14,9 +14,10 @@ from peerd.operate.check.istio_releases import LINES
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
 from peerd.operate.install.foreign import foreign_mesh
+from peerd.operate.install.guards import WARNING, running_arguments, same_cluster
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import releases, with_defaults
-from peerd.operate.install.script import NO_CA, chart, mode_guard, running_arguments
+from peerd.operate.install.script import NO_CA, chart
 from peerd.operate.plan.shell import inline
 from peerd.operate.plan.steps import Release
 from peerd.operate.plan.tools import GATEWAYS, Tools, ask, run
@@ -111,8 +112,9 @@ class Preflight:
         if refusals := foreign_mesh(wanted, self._tools):
             yield from refusals
             return
-        run(mode_guard(wanted, self._tools))
         planned = releases(wanted)
+        printed = run(same_cluster(wanted, planned, self._tools))
+        self.warnings += (line.removeprefix(WARNING) for line in printed.splitlines())
         yield from self._moves(planned)
         if wanted.ca_address:
             yield from self._external_ca(planned)

@@ -31,13 +31,15 @@ from peerd.model.documents import UnreadableFileError, read_settings, write_yaml
 from peerd.model.istio_faults import Version
 from peerd.model.kube.core import ConfigMap
 from peerd.model.mesh import MeshConfig
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.operate.check.facts import container_argument, containers, variable
 from peerd.operate.check.istio_releases import version_of
 from peerd.operate.clusters import Cluster
+from peerd.operate.control_plane import PEERDS, mode_of
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import with_defaults
-from peerd.operate.namespaces import OPTION, component_namespaces
+from peerd.operate.namespaces import OPTION, component_namespaces, peerd_namespaces
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of, label
 
@@ -47,7 +49,15 @@ _USER_RANGE = "openshift.io/sa.scc.uid-range"
 
 
 class NoIstiodError(NotDoneError):
-    """The cluster has no istiod."""
+    """The cluster has no istiod. `finding` says where none was found, without advice."""
+
+    def __init__(self, finding: str, advice: str) -> None:
+        super().__init__(f"{finding}{advice}")
+        self.finding = finding
+
+
+class StandaloneError(NoIstiodError):
+    """The cluster needs no istiod, because its peerd runs in mode standalone."""
 
 
 class Istio(Record, frozen=True):
@@ -190,14 +200,28 @@ async def _istiods(cluster: Cluster) -> list[Tree]:
         if label(tree, "app.kubernetes.io/name") != "peerd"
     ]
     namespaces = dict.fromkeys(tree["metadata"]["namespace"] for tree in found)
+    if not found and await _is_standalone(cluster):
+        raise StandaloneError(
+            f"{cluster}: peerd runs there in mode standalone, without an istiod",
+            "; upgrade it with `peerd install`, and link it with `peerd multicluster link`",
+        )
     if not found:
         raise NoIstiodError(
-            f"{cluster}: no istiod runs in {' or '.join(sorted(allowed))}; name its namespace with {OPTION},"
-            " or use `peerd install` for a cluster without Istio"
+            f"{cluster}: no istiod runs in {' or '.join(sorted(allowed))}; name its namespace with {OPTION}",
+            ", or use `peerd install` for a cluster without Istio",
         )
     if len(namespaces) > 1:
         raise NotDoneError(f"{cluster}: istiods run in {' and '.join(namespaces)}; choose one with {OPTION}")
     return found
+
+
+async def _is_standalone(cluster: Cluster) -> bool:
+    modes = [
+        mode_of(tree)
+        for namespace in await peerd_namespaces(cluster)
+        for tree in await cluster.client.list(DEPLOYMENT, namespace, labels=PEERDS)
+    ]
+    return RunMode.STANDALONE in modes
 
 
 async def _ztunnels(cluster: Cluster, istiods: list[Tree]) -> list[Tree]:

@@ -7,6 +7,7 @@ from typing import Any
 from peerd import __version__
 from peerd.model import keys
 from peerd.operate.install import readiness
+from peerd.operate.install.guards import MANAGER, no_foreign_istio, same_cluster
 from peerd.operate.install.implied import GATEWAY_NAMESPACE
 from peerd.operate.install.install_file import GATEWAY_API, OLDER_GATEWAY_API, InstallFile
 from peerd.operate.install.releases import releases
@@ -14,8 +15,6 @@ from peerd.operate.plan import shell
 from peerd.operate.plan.steps import Release, Shell, Step, Upgrade
 from peerd.operate.plan.tools import GATEWAYS, Tools
 
-MANAGER = "peerd-install"
-ISTIODS = "--all-namespaces --selector 'app=istiod,app.kubernetes.io/name!=peerd'"
 NO_CA = (
     "There is no Secret cacerts, so this cluster gets a root of its own, and other clusters do not trust it."
     " See `peerd certs cluster --help`."
@@ -29,7 +28,7 @@ def script(wanted: InstallFile, kubeconfig: str = "", context: str = "") -> str:
     """
     tools = Tools(kubeconfig, context)
     header = headline(wanted), "Needs kubectl and helm. Run it again to upgrade."
-    guards = Shell(_istio_guard(wanted, tools)), Shell(mode_guard(wanted, tools))
+    guards = Shell(no_foreign_istio(wanted, tools)), Shell(same_cluster(wanted, releases(wanted), tools))
     return shell.script(header, [Step("Look at what is installed", guards), *steps(wanted, tools)], tools)
 
 
@@ -81,45 +80,6 @@ def _first_flags(wanted: InstallFile, release: Release, tools: Tools) -> str:
 
 def _commands(title: str, commands: str) -> Step:
     return Step(title, [Shell(commands)])
-
-
-def running_arguments(wanted: InstallFile, tools: Tools) -> str:
-    """Return the command that prints the arguments of the installed peerd."""
-    path = "{.items[*].spec.template.spec.containers[0].args}"
-    return (
-        f"{tools.kubectl} get deployments --namespace {wanted.namespace}"
-        " --selector app.kubernetes.io/name=peerd \\\n"
-        f"  --output 'jsonpath={path}'"
-    )
-
-
-def mode_guard(wanted: InstallFile, tools: Tools) -> str:
-    """Refuse a change of mode, because calls would fail unless istiod and the ztunnels are prepared."""
-    return (
-        f'case "$({running_arguments(wanted, tools)})" in\n'
-        f"  '' | *--mode={wanted.mode}*) ;;\n"
-        "  *) echo 'peerd runs in another mode here; first follow docs/platform/migration.md' >&2\n"
-        "     exit 1 ;;\n"
-        "esac\n"
-    )
-
-
-def _istio_guard(wanted: InstallFile, tools: Tools) -> str:
-    """Return the shell lines that stop at an Istio which peerd has not installed.
-
-    A script cannot compare roots and names as foreign.py does, so it stops at every foreign Istio.
-    """
-    return (
-        f"istiods=$({tools.kubectl} get deployments {ISTIODS} --output name)\n"
-        'if [ -n "$istiods" ] && [ "${over_istio:-}" != yes ] &&\n'
-        f"  ! {tools.kubectl} get namespace {wanted.namespace} --ignore-not-found \\\n"
-        f"    --output 'jsonpath={{.metadata.managedFields[*].manager}}' | grep -qw {MANAGER}\n"
-        "then\n"
-        "  echo 'Istio runs here, and peerd did not install it; use `peerd join`.' >&2\n"
-        "  echo 'If this script keeps its root, trust domain, cluster and network, set over_istio=yes.' >&2\n"
-        "  exit 1\n"
-        "fi\n"
-    )
 
 
 def _gateway_api(wanted: InstallFile, tools: Tools) -> Step:

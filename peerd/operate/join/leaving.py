@@ -7,10 +7,11 @@ from itertools import permutations
 
 from peerd.kube.resources import GATEWAY, SECRET
 from peerd.operate.check.facts import container_argument, containers
-from peerd.operate.clusters import peerd_command
+from peerd.operate.clusters import Cluster, access_options, peerd_command
 from peerd.operate.control_plane import PageError
 from peerd.operate.drain import served_only_by
 from peerd.operate.errors import NotDoneError
+from peerd.operate.install.running_istio import NoIstiodError, StandaloneError
 from peerd.operate.join import (
     istiod,
     linking,
@@ -24,12 +25,30 @@ from peerd.operate.join import (
     takeovers,
 )
 from peerd.operate.join.journal import NAME
-from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
+from peerd.operate.join.site import NO_EFFECT, Options, Plan, Site, manager_of, read_site
 from peerd.operate.links import Link, read_side
 from peerd.operate.plan.steps import Action, Write, delete
 
 _FROM_GIT = "for Git, see docs/platform/replace-a-cluster.md"
+TAKE_OUT = "docs/platform/standalone.md#take-a-cluster-out"
 FORGET = "`peerd leave --lost NAME --peers CONTEXTS` removes a lost cluster's root and links from the others"
+
+
+async def read_for_leave(cluster: Cluster, options: Options, *, stays: bool = False) -> Site:
+    """Read a cluster as `read_site` does. If it has no istiod, the error says how to part without `leave`."""
+    try:
+        return await read_site(cluster, options)
+    except StandaloneError as error:
+        unlink = peerd_command(
+            "multicluster unlink", (cluster.context, "OTHER"), *access_options(options.kubeconfig, cluster)
+        )
+        rest = "leave it out of --peers" if stays else "uninstall its mesh if you want"
+        raise NotDoneError(
+            f"{error.finding}, and `leave` only undoes `peerd join`. Run `{unlink}` for each linked cluster,"
+            f" and then {rest} ({TAKE_OUT})"
+        ) from None
+    except NoIstiodError as error:
+        raise NotDoneError(error.finding) from None
 
 
 async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Collection[str] = ()) -> Plan:
@@ -110,7 +129,8 @@ async def _note_leftovers(plan: Plan, site: Site, deleted: set[str], ending: set
     if site.peerd and not site.name:
         (plan.leftovers if ending is None else plan.notes).append(
             f"{site}: peerd runs there, but NOTHING IS UNDONE without Secret {NAME}; restore that from a"
-            f" backup, or remove peerd, links and roots where they come from ({_FROM_GIT})"
+            f" backup, or remove peerd, links and roots where they come from ({_FROM_GIT}; after"
+            f" `peerd install`, {TAKE_OUT})"
         )
     links: Sequence[Link] = await linking.read_all_links(site)
     if ending and not all(link.cluster for link in links):

@@ -8,8 +8,8 @@ from functools import partial
 
 from peerd.kube.resources import DEPLOYMENT, SECRET
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
-from peerd.operate.control_plane import NoSuchPageError, PageError, running_replicas
-from peerd.operate.join.site import NO_EFFECT, PEERDS, Plan, Site, revision_of
+from peerd.operate.control_plane import PEERDS, NoSuchPageError, PageError, running_replicas
+from peerd.operate.join.site import NO_EFFECT, Plan, Site, revision_of
 from peerd.operate.pages import MIRRORS
 from peerd.operate.plan.steps import Action, Later, Wait, Write, delete, patch
 from peerd.operate.trees import Tree, annotation

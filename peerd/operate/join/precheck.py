@@ -13,7 +13,7 @@ from peerd.operate.check.findings import Finding, found
 from peerd.operate.check.istio_releases import image_of
 from peerd.operate.clusters import Cluster, access_options
 from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NotDoneError, explain
+from peerd.operate.errors import NotDoneError, with_context
 from peerd.operate.join import checks, istiod
 from peerd.operate.join.ingresses import unlabelled_ingresses
 from peerd.operate.join.later_objects import BALANCER_QUOTA
@@ -36,7 +36,7 @@ async def with_join(mesh: Mesh, clusters: Sequence[Cluster], options: Options, v
         try:
             site = await read_site(cluster, options)
         except _ERRORS as error:
-            problems.append(explain(error))
+            problems.append(with_context(error))
             continue
         if here.awaits_join and not options.image:  # a plan needs one, and the cluster allows istiod's
             site.options = replace(
@@ -49,7 +49,7 @@ async def with_join(mesh: Mesh, clusters: Sequence[Cluster], options: Options, v
     try:
         findings += await _try_plan(sites, problems, notes) if sites else ()
     except _ERRORS as error:
-        problems.append(f"{explain(error)}; the checks after this one did not run")
+        problems.append(f"{with_context(error)}; the checks after this one did not run")
     words = [word for context, name in names.items() for word in ("--name", f"{context}={name}")]
     if contexts := _without_balancers(sites, problems):
         findings.append(Finding(Level.INFO, f"{contexts}: a quota allows no load balancer for the gateway"))

@@ -14,6 +14,7 @@ from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster, access_options
+from peerd.operate.control_plane import PEERDS
 from peerd.operate.errors import NOT_ASKED
 from peerd.operate.install.running_istio import Ca, Istio, read_ca, read_istio
 from peerd.operate.join.journal import Journal, Part, Peer, journal_version, read_journal, write_journal
@@ -24,7 +25,6 @@ from peerd.operate.trees import Tree, label
 
 PROXY_CONFIG = Resource("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig")
 NO_EFFECT = "no effect"
-PEERDS = "app.kubernetes.io/name=peerd"
 _REMOTE_SECRETS = "istio/multiCluster=true"
 
 

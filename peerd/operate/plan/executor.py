@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from peerd.kube.base import NOT_FOUND, ApiError
 from peerd.kube.client import KubeClient
 from peerd.model.documents import read_yaml
-from peerd.operate.errors import FINDINGS, NotDoneError, explain, refusals_of
+from peerd.operate.errors import FINDINGS, NotDoneError, errors_of, explain, refusals_of
 from peerd.operate.plan import shell, tools
 from peerd.operate.plan.steps import MANAGER, Action, Later, Pause, Shell, Step, Try, Upgrade, Wait, Write
 
@@ -87,7 +87,8 @@ async def carry_out(step: Step, say: Callable[[str], None], patience: float, ref
                     if failure := await _do(action, patience):
                         raise NotDoneError(_placed(step, failure))
 
-    await run(step.actions)
+    with errors_of(step.context):
+        await run(step.actions)
 
 
 async def carry_out_and_tell(steps: Sequence[Step], say: Callable[[str], None], patience: float = 0) -> None:

@@ -40,6 +40,18 @@ from tests.support.fakes.fake_apiserver.storage import Definition
 SYSTEM = "istio-system"
 REMOTE = {"istio/multiCluster": "true"}
 _RECORDINGS = Path(__file__).parents[2] / "conformance/golden/installs"
+_ANYTHING = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+PROXY_CONFIGS = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "proxyconfigs.networking.istio.io"},
+    "spec": {
+        "group": "networking.istio.io",
+        "names": {"kind": "ProxyConfig", "plural": "proxyconfigs"},
+        "scope": "Namespaced",
+        "versions": [{"name": "v1beta1", "served": True, "storage": True, "schema": _ANYTHING}],
+    },
+}
 _KINDS = (
     Definition("apps", "v1", "daemonsets", "DaemonSet"),
     Definition("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig"),

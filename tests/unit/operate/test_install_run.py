@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import subprocess
 
 import pytest
 from click.testing import CliRunner
@@ -21,6 +22,8 @@ case "$told" in
   "helm upgrade"*) echo "NOTES: a long text" ;;
   */version) echo '{"gitVersion": "'$KUBERNETES'"}' ;;
   "kubectl get deployments --"*) echo "$ARGUMENTS" ;;
+  "kubectl get namespace "*) echo "$NETWORK" ;;
+  "kubectl get configmap istio "*) echo "$MESH" ;;
   "kubectl get services "*) echo '{"items": ['"$SERVICES"']}' ;;
   "kubectl get deployments,"*) echo '{"items": ['"$ITEMS"']}' ;;
 esac
@@ -39,7 +42,7 @@ def install(tmp_path, monkeypatch):
     def run(*flags, fields="", ca="peerd: {image: peerd, certificates: certs}\n", **answers):
         (tmp_path / "east.yaml").write_text(f"cluster: east\nnetwork: a\nversion: 1.31.6\n{ca}{fields}")
         usual = {"HELM": "v3.22.0+g1", "KUBERNETES": "v1.34.2-gke.5", "RELEASES": "[]", "FAIL": "none"}
-        environment = {"PATH": str(tmp_path), **usual, **answers}
+        environment = {"PATH": str(tmp_path), "KUBECONFIG": str(tmp_path / "config"), **usual, **answers}
         result = CliRunner().invoke(
             main, ["install", "east.yaml", *flags], env=environment, catch_exceptions=False
         )
@@ -107,6 +110,67 @@ def test_source_ranges_that_miss_a_second_gateway_stop_the_installation(install)
     result, told = install(fields=fields, SERVICES=",".join(services))
     assert "Gateway istio-eastwest/istio-eastwest STAYS OPEN" in result.stderr
     assert (result.exit_code, " upgrade " in told) == (1, False)
+
+
+@pytest.mark.parametrize(
+    ("running", "problem"),
+    [
+        (
+            "--mode=standalone --cluster-id=east2",
+            "this is cluster east2, but the install file is for cluster east;",
+        ),
+        ("--cluster-id=east --cluster-id=west", "this is cluster west,"),  # a second revision, or an istiod
+        ("--mode=addon --cluster-id=west", "this is cluster west,"),
+        ("--mode=addon --cluster-id=east", "peerd runs in another mode here"),
+    ],
+)
+def test_the_command_and_its_script_keep_the_name_and_mode_of_a_cluster(install, tmp_path, running, problem):
+    result, _ = install(ARGUMENTS=running)
+    variables = {
+        "PATH": str(tmp_path),
+        "ARGUMENTS": running,
+        "FAIL": "none",
+        "over_istio": "yes",
+        "charts": "c",
+    }
+    script = install("--generate")[0].stdout
+    done = subprocess.run(["sh", "-c", script], env=variables, capture_output=True, text=True, check=False)
+    assert (result.exit_code, done.returncode) == (1, 1)
+    assert problem in result.stderr
+    assert problem in done.stderr
+    assert " apply " not in (tmp_path / "told").read_text()
+
+
+def test_a_cluster_whose_name_cannot_be_read_is_left_alone(install):
+    result, told = install(FAIL="kubectl get deployments --*")
+    assert (result.exit_code, " apply " in told) == (1, False)
+
+
+@pytest.mark.parametrize("mode", ["standalone", "addon"])
+@pytest.mark.parametrize(
+    ("network", "mesh", "warning"),
+    [
+        ("a", "rootNamespace: x\ntrustDomain: cluster.local\ntrustDomainAliases: []", ""),
+        ("a", "rootNamespace: x", ""),
+        ("b", "", "network: changes from b to a;"),
+        ("a", "trustDomain: east.example\n", "trustDomain: changes from east.example to cluster.local;"),
+    ],
+)
+def test_an_upgrade_goes_on_and_warns_of_a_new_network_or_trust_domain(install, mode, network, mesh, warning):
+    running = f"--mode={mode} --cluster-id=east --cluster-id="
+    result, _ = install("--wait=0", f"--mode={mode}", ARGUMENTS=running, NETWORK=network, MESH=mesh)
+    assert (result.exit_code, result.stderr.count("changes from")) == (0, bool(warning))
+    assert warning in result.stderr
+
+
+@pytest.mark.parametrize(("current", "asks"), [("west", True), ("east", False)])
+def test_a_terminal_is_asked_if_another_context_has_the_name(install, tmp_path, monkeypatch, current, asks):
+    contexts = [{"name": name, "context": {}} for name in ("east", "west")]
+    (tmp_path / "config").write_text(json.dumps({"contexts": contexts, "current-context": current}))
+    monkeypatch.setattr("peerd.cli.questions.has_terminal", lambda: True)
+    monkeypatch.setattr("click.confirm", lambda _: False)
+    result, told = install("--wait=0")
+    assert ("Install cluster east in context west" in result.stdout, " apply " not in told) == (asks, asks)
 
 
 def test_an_older_kubernetes_gets_no_gateway(install):
