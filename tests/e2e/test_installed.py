@@ -157,6 +157,7 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     description.write_text(description.read_text() + "scalingProfile: Demo\n")
     output = shell.run("peerd install east.yaml")
     assert output.endswith("Cluster east is ready\n")
+    assert "changes from" not in output
     east.until(partial(replicas, east, "istio-eastwest", 1), "the gateway has one replica")
     link = "gateways.gateway.networking.k8s.io istio-remote-peer-west --namespace istio-system"
     assert ADDRESSES["west"] in shell.run(f"kubectl get {link} --output yaml"), "links stay"
@@ -164,6 +165,10 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     description.write_text(description.read_text() + "mode: split\n")
     output = shell.run("! peerd install east.yaml")
     assert "peerd runs in another mode here; first follow docs/platform/migration.md" in output
+    moved = "sed 's/east-net/b/; s/^mode:.*/trustDomain: c/' east.yaml | peerd install - --generate"
+    output = shell.run(f"{moved} | sed '/^# Namespace/,$d' | sh")  # only the checks
+    assert "network: changes from east-net to b;" in output
+    assert "trustDomain: changes from cluster.local to c;" in output
 
     description.write_text(description.read_text().replace("mode: split\n", ""))
     shell.run(commands(section("docs/platform/upgrade.md", "Upgrade and roll back")))

@@ -4,6 +4,7 @@ import os
 import sys
 from pathlib import Path
 
+from tests.support.apiserver.kubeconfig import write
 from tests.support.helm.build import built
 from tests.support.rigs.documented import run_in_bash
 from tests.support.rigs.installed.cluster import InstalledCluster
@@ -11,7 +12,7 @@ from tests.support.rigs.installed.images import ROOT
 
 
 class Shell:
-    """An operator's shell, by default with the administrator's kubeconfig."""
+    """An operator's shell. By default, each context of the manual leads to *cluster*, as an administrator."""
 
     def __init__(self, cluster: InstalledCluster, directory: Path, kubeconfig: Path | None = None) -> None:
         self.directory = directory
@@ -19,10 +20,13 @@ class Shell:
         directory.mkdir(parents=True, exist_ok=True)
         for name in ("manifests", "Dockerfile", "image"):
             (directory / name).symlink_to(ROOT / name)
+        if kubeconfig is None:
+            contexts = dict.fromkeys((directory.name, "east", "west", "north"), cluster.api.access())
+            kubeconfig = write(directory / "kubeconfig", contexts)
         self._environment = {
             "PATH": f"{built()}:{Path(sys.prefix) / 'bin'}:{os.environ['PATH']}",
             "HOME": str(directory / "home"),
-            "KUBECONFIG": str(kubeconfig or cluster.api.kubeconfig()),
+            "KUBECONFIG": str(kubeconfig),
         }
 
     def add_tools(self, folder: Path) -> None:
