@@ -148,7 +148,7 @@ class RemoteWorkloadEntries:
     def _has_ports(self, target: EntrySelector, ports: dict[int, int], origin: _ImportFacts) -> bool:
         """Return whether a Workload with these *ports* may join a ServiceEntry, which gives it all its ports.
 
-        It may lack those that some main Pod of its peer lacks. In mode addon, routing has already decided
+        If its peer's Pods differ, it needs only the main port. In mode addon, routing has already decided
         whether a peer with fewer ports gets calls.
         """
         wanted = {port.number for port in target.ports}
@@ -186,7 +186,7 @@ def _import_facts(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Im
         names,
         imported if imported.bridged else None,
         shared(service.declared_ports),
-        shared(imported.main_ports),
+        shared(frozenset({imported.main_port}) if imported.main_port else service.declared_ports),
     )
 
 

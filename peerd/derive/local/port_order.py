@@ -1,7 +1,8 @@
 """Orders a Service's ports for routing: the first one that a cluster serves decides which Pods count."""
 
 import re
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 
 from peerd.derive.local.services import ServiceInfo
 from peerd.model.federation import Capacity, FederatedPort, PortSet, merge_capacities
@@ -25,6 +26,14 @@ def order_of_own(info: ServiceInfo) -> PortOrder:
 def capacity_of_port(sets: Iterable[PortSet], port: int) -> tuple[Capacity, ...]:
     """Return the endpoints that have a *port*, whatever their other ports are."""
     return merge_capacities(pods for each in sets if port in each.ports for pods in each.capacity)
+
+
+def port_groups(kinds: Sequence[frozenset[int]]) -> list[frozenset[int]]:
+    """Group the ports of these *kinds* of endpoints, so that the ports of a group have the same endpoints."""
+    groups = defaultdict(list)
+    for port in sorted(frozenset[int]().union(*kinds)):
+        groups[tuple(port in kind for kind in kinds)].append(port)
+    return list(map(frozenset, groups.values()))
 
 
 def _metrics_last(ports: Iterable[tuple[int, str]]) -> PortOrder:

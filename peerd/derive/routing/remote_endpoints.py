@@ -15,11 +15,12 @@ from peerd.derive.hop.links import HopLinks
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.port_order import capacity_of_port, port_groups
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing, with_ports
 from peerd.derive.routing.ranks import without_stand_in
 from peerd.derive.routing.waypoint_failover import StandIns
-from peerd.limits import PLACES
+from peerd.limits import PLACES, PORT_SETS
 from peerd.model.address import (
     GatewayAddress,
     Locality,
@@ -97,15 +98,13 @@ def remote_workloads(
     *services* are this cluster's Services that lead to the import. They list only ports that the peer has.
     Without a gateway there is no Workload. For a peer on *own_network*, the cluster name is added to the
     network name, because ztunnel uses gateways only for other networks. A *hop* replaces the gateways.
-    With a *port_set* of the import, the Workloads stand only for its endpoints.
+    With a *port_set*, the Workloads stand for all endpoints that have its ports.
 
     A Workload that gets no calls stays, but serves no Service. If it were removed, a ztunnel that reconnects
     after our restart would keep the old one until the peer has synced, which a dead peer never does (D13).
     """
     by_address = {gateway.address: gateway for gateway in gateways}
-    suffix = (
-        "" if port_set is None or port_set is imported.service.port_sets[0] else str(sorted(port_set.ports))
-    )
+    suffix = "" if port_set is None or imported.main_port in port_set.ports else str(min(port_set.ports))
     workloads: dict[str, Workload] = {}
     for capacity, weight, before in weighted_localities((port_set or imported.service).capacity, route):
         entrances = [gateway for gateway in by_address.values() if gateway.network == capacity.network]
@@ -260,7 +259,7 @@ class RemoteEndpoints:
         if self._has_mirrors or not imported.service.port_sets:
             return build(services)
         workloads: dict[str, Workload] = {}
-        for each in imported.service.port_sets:
+        for each in _by_port(imported):
             served = (with_ports(name, each.ports) for name in names)
             workloads |= build(tuple(name for name in served if name.ports), port_set=each)
         return workloads
@@ -284,6 +283,20 @@ class RemoteEndpoints:
             else:
                 problems.append(LinkProblem.NoGatewayIntoNetwork(where, "spec.listeners", network, cluster))
         return keyed(problems)
+
+
+def _by_port(imported: Import) -> list[PortSet]:
+    """Return the endpoints of each group of ports, so that a port's weight is rounded whatever others exist.
+
+    Groups over the limit get the endpoints of the main port.
+    """
+    sets, main = imported.service.port_sets, imported.main_port
+    groups = sorted(port_groups([each.ports for each in sets]), key=lambda ports: main not in ports)
+    first, *others = groups[: PORT_SETS.value]
+    return [
+        PortSet(first.union(*groups[PORT_SETS.value :]), imported.service.capacity),
+        *(PortSet(ports, capacity_of_port(sets, min(ports))) for ports in others),
+    ]
 
 
 def _origin(_key: tuple[str, str], imported: Import) -> Iterable[tuple[_Origin, int]]:

@@ -5,7 +5,6 @@ gets a copy that serves only this name. The copies are so heavy that the endpoin
 The endpoints stay in the name, because ztunnel looks up their named ports there when a peer calls.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise
 
@@ -13,6 +12,7 @@ import msgspec
 
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.port_order import port_groups
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.workloads.endpoints import by_service, ports_in
 from peerd.model.address import (
@@ -133,14 +133,11 @@ def _by_ports(workloads: Sequence[Workload], key: str) -> Iterator[Sequence[Work
     if len(kinds) < 2:
         yield [workload for workload, own in zip(workloads, ports, strict=True) if own or not kinds]
         return
-    groups = defaultdict(set)
-    for port in frozenset[int]().union(*kinds):
-        groups[tuple(port in kind for kind in kinds)].add(port)
-    for group in groups.values():
+    for group in port_groups(kinds):
         yield [_only(to, key, group) for to, own in zip(workloads, ports, strict=True) if group <= own]
 
 
-def _only(workload: Workload, key: str, ports: set[int]) -> Workload:
+def _only(workload: Workload, key: str, ports: frozenset[int]) -> Workload:
     """Return *workload* under another uid, with only these *ports* of the hostname *key*."""
     listed = (port for entry in workload.services if entry.service == key for port in entry.ports)
     entry = ServicePorts(key, tuple(port for port in listed if port.service_port in ports))

@@ -152,3 +152,9 @@ def test_a_peer_with_hundreds_of_ports_displaces_no_other_and_leaves_the_entries
     assert (len(ports), sorted(ports)[:2]) == (256, [80, 20000])
     assert all(len(to.ports) <= 128 for key, to in mesh.east.generated.items() if key.startswith("WorkloadE"))
     assert "TooManyPorts" in mesh.east.codes(ENTRY)
+
+
+def test_a_canary_does_not_round_a_drained_peer_up():
+    mesh = mesh_in(Mesh, app("east", 1), lambda to: app(to, int(to == "west"), int(to == "west")))
+    drain(mesh, "west", 75)
+    assert percent(mesh, ORDINARY) == {"east": 50, "west": 50}
