@@ -1,14 +1,16 @@
-"""A Service's selector also matches workers. When a cluster's web Pods stop, calls leave it by both names."""
+"""Pods differ in their ports: a selector also matches workers, or a release adds a port."""
 
 import time
+from contextlib import contextmanager
 
 import pytest
 
-from tests.real import charts
+from tests.real import charts, port_release
 from tests.real.charts import CHART, LEFT_WITHIN, WEB, WORKER
 from tests.real.clusters import at_once
-from tests.real.joined.streams import contexts, in_all_ways, listed, streaming
+from tests.real.joined.streams import NAMES, Stream, contexts, in_all_ways, listed, streaming
 from tests.real.joined.waypoints import applied_in
+from tests.real.port_release import RELEASE, old_answers
 from tests.real.with_istiod import shop
 
 
@@ -33,3 +35,31 @@ def test_calls_leave_a_cluster_in_which_only_the_workers_are_ready(team):
             streams.at_rest()
     answers = {title: {call.answer for call in calls} for title, calls in late.items()}
     assert answers == dict.fromkeys(plans, contexts(north)), listed(late)
+
+
+@contextmanager
+def _west_drained(team):
+    try:
+        team.run("peerd multicluster drain west")
+        yield
+    finally:
+        team.run("peerd multicluster drain west --weight 0")
+
+
+@pytest.mark.timeout(900)
+def test_a_release_that_adds_a_port_moves_no_calls_and_a_drain_still_holds(team):
+    """Pods of all clusters call both names. A global name stays in a cluster that has Pods."""
+    east, west, north = team.clusters
+    plans, answering = {}, {}
+    for cluster in team.clusters:
+        for name, host in NAMES.items():
+            title, stays = f"{cluster}, {name}", name == "global name" and cluster is not north
+            answering[title] = [cluster] if stays else [east, west]
+            plans[title] = Stream(cluster, [host(RELEASE)], old_answers(*answering[title]))
+    outside_west = [title for title, plan in plans.items() if plan.cluster is not west]
+    with port_release.installed(team.clusters, shop.WITH_GLOBAL_NAME) as release, streaming(plans) as streams:
+        began = time.monotonic()
+        faults = release.faults(streams.calls, answering, outside_west, lambda: _west_drained(team))
+    seen = streams.calls(began).items()
+    lost = {title: lost for title, calls in seen if (lost := streams.unexplained(title, calls.failed()))}
+    assert (faults, lost) == ([], {})
