@@ -1,6 +1,8 @@
 """The health of one IP address of a gateway, from its checks, their speed and its loss."""
 
+from enum import Enum, Flag, auto
 from math import inf
+from typing import NamedTuple
 
 from peerd.model.routing import Health
 from peerd.probes.checks import FORGIVEN_SECONDS, NO_ANSWER, STALLED, Checks
@@ -9,6 +11,43 @@ from peerd.probes.loss import Loss
 _EXCUSED_SECONDS = 30.0  # a lossy path fails if no handshake has succeeded for this long
 _SLOW_CHECK = 0.5  # seconds, beside the three round trips that a check needs
 _SLOW_IN_A_ROW = 2  # a single slow check has probably lost a packet
+
+
+class _State(Enum):
+    """What the earlier checks of an address say."""
+
+    NEW = auto()  # none has ended
+    STEADY = auto()  # it is good, or known to be lossy
+    RETURNING = auto()  # it answers again, but not for long enough
+    FAILING = auto()  # with an error, or because open connections may still hang
+    SILENT = auto()  # the last one timed out
+
+
+class _Do(Flag):
+    """What a check causes before it is counted, in this order."""
+
+    NOTHING = 0
+    CONFIRM = auto()  # ignore it while lost packets may explain the silence; then measure a path that was cut
+    MEASURE = auto()  # find out at once whether the path is cut, lossy or only slow
+    SUSPECT = auto()  # if the path loses packets, that is enough to call it lossy
+    # If it loses packets and has answered lately, count an answer. That also holds for an error, because a
+    # gateway or our hop hangs up on a handshake that lost packets have delayed.
+    EXCUSE = auto()
+
+
+class _Row(NamedTuple):
+    answer: _Do
+    error: _Do
+    timeout: _Do
+
+
+_TABLE = {
+    _State.NEW: _Row(_Do.NOTHING, _Do.SUSPECT, _Do.MEASURE | _Do.SUSPECT),
+    _State.STEADY: _Row(_Do.NOTHING, _Do.SUSPECT | _Do.EXCUSE, _Do.MEASURE | _Do.SUSPECT | _Do.EXCUSE),
+    _State.RETURNING: _Row(_Do.SUSPECT, _Do.SUSPECT | _Do.EXCUSE, _Do.MEASURE | _Do.SUSPECT | _Do.EXCUSE),
+    _State.FAILING: _Row(_Do.SUSPECT, _Do.SUSPECT, _Do.SUSPECT),
+    _State.SILENT: _Row(_Do.CONFIRM | _Do.SUSPECT, _Do.SUSPECT, _Do.SUSPECT),
+}
 
 
 class GatewayChecks(Checks):
@@ -35,7 +74,7 @@ class GatewayChecks(Checks):
 
     def is_slow(self, now: float, *, checks: int = _SLOW_IN_A_ROW) -> bool:
         """Return whether packets arrive, but so many *checks* in a row show that CPU time is short."""
-        has_worked = self.answered_at is not None and now - self.answered_at < FORGIVEN_SECONDS
+        has_worked = self._has_answered(FORGIVEN_SECONDS, now)
         is_network = self.loss.is_cut or self.loss.is_losing
         return self._slow_checks >= checks and has_worked and not is_network
 
@@ -48,26 +87,38 @@ class GatewayChecks(Checks):
 
     def note_check(self, failure: str, now: float) -> None:
         """Record a check. On a path that loses packets, neither a lucky nor an unlucky one moves calls."""
-        loss, answered = self.loss, self.answers
         if self._slow_checks:
             self.slow_at = now
-        if self.follows_until is not None and now >= self.follows_until:
+        answered, row = self.answers, _TABLE[self._state]
+        self._apply(
+            row.timeout if failure == NO_ANSWER else row.error if failure else row.answer, failure, now
+        )
+        if self.follows_until is not None and (now >= self.follows_until or self.answers is not answered):
             self.follows_until = None
-        if not failure and self.failure == NO_ANSWER:
+
+    @property
+    def _state(self) -> _State:
+        if self.health is None:
+            return _State.NEW
+        if self.health is Health.FAILING:
+            return _State.SILENT if self.failure == NO_ANSWER else _State.FAILING
+        return _State.RETURNING if self.health.is_returning else _State.STEADY
+
+    def _apply(self, steps: _Do, failure: str, now: float) -> None:
+        loss, last_answer = self.loss, self.answered_at
+        if _Do.CONFIRM in steps:
             if loss.is_undecided:
                 return
             loss.note_return(now)
-        if failure == NO_ANSWER and self.health is not Health.FAILING:
+        if _Do.MEASURE in steps:
             loss.note_timeout()
-        if (failure or self.health not in {None, Health.GOOD, Health.LOSSY}) and loss.is_losing:
+        if _Do.SUSPECT in steps and loss.is_losing:
             loss.mark_lossy(now)
-        answered_at = self.answered_at
-        answered_lately = answered and answered_at is not None and now - answered_at < _EXCUSED_SECONDS
-        # A gateway or our hop also hangs up on a handshake that lost packets have delayed.
-        is_excused = bool(failure) and loss.is_losing and answered_lately
+        is_excused = _Do.EXCUSE in steps and loss.is_losing and self._has_answered(_EXCUSED_SECONDS, now)
         is_lossy = loss.is_lossy(now)  # its checks fail by chance, and that is no silence
         self.note("" if is_excused else failure, now, is_pooled=not is_lossy, is_lossy=is_lossy)
         if is_excused:
-            self.answered_at = answered_at
-        if self.answers is not answered:
-            self.follows_until = None
+            self.answered_at = last_answer
+
+    def _has_answered(self, within: float, now: float) -> bool:
+        return self.answered_at is not None and now - self.answered_at < within
