@@ -378,6 +378,7 @@ class PeerInfo(Record, frozen=True):
     sidecar_port: int = 0  # the port on which its gateway forwards TLS to sidecars; 0 if there is none
     trust: Trust | None = None  # None: the cluster does not announce its roots
     links: int = 0  # about how many it has; these clusters divide the probes of its gateway among them
+    internal_addresses: tuple[DataPlaneAddress, ...] = ()  # of the nodes whose external ones are `addresses`
 
 
 class Member(Record, frozen=True):
@@ -538,6 +539,7 @@ class NetworkGateway(Record, frozen=True):
     cluster: str = ""  # the cluster that this gateway leads to; empty if that is not known yet
     created: str = ""  # creation time of the Gateway
     spare: bool = False  # this address is only probed, because traffic uses another address of the peer
+    reserve: int = 0  # from 1: its place among the spare addresses that are probed only while another fails
     health: Health = Health.GOOD
 
     @property

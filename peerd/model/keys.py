@@ -188,7 +188,7 @@ MAX_CONNECTION_AGE = Key(
     example="1h", if_invalid="open connections continue")
 PREFERRED_SERVICE_TYPE = Key(
     "peering.solo.io/preferred-data-plane-service-type", (LINK,), _SERVICE_TYPE, "",
-    "`NodePort`: call the nodes that the peer announces, not the link's addresses", example="NodePort")
+    "`NodePort`: prefer the nodes that the peer announces to the link's addresses", example="NodePort")
 LOCAL_HOP = Key(
     "peering.peerd.io/local-hop", (EAST_WEST, LINK),
     values.one_of("true", "false", "per-link", any_case=True), "",

@@ -31,7 +31,14 @@ from peerd.peering.discovery_peers import DiscoveryPeers
 from peerd.peering.peers import PeerTable, PeerTraffic
 from peerd.peering.rounds import Rounds
 from peerd.peering.syncs import Syncs
-from peerd.peering.targets import Resolve, Target, Targets, resolve_host, resolver_of_announced
+from peerd.peering.targets import (
+    Resolve,
+    Target,
+    Targets,
+    dial_until_open,
+    resolve_host,
+    resolver_of_announced,
+)
 from peerd.transport.base import Channel, ClientStream, PeerCertificate, StatusCode, StreamClosed
 from peerd.transport.tasks import Slice, first_of, is_set_within, run_in_turns
 
@@ -39,6 +46,7 @@ from peerd.transport.tasks import Slice, first_of, is_set_within, run_in_turns
 RETRY_FIRST = 1.0
 RETRY_LONGEST = 60.0
 _RETURN_SECONDS = 600.0  # while on an announced address, retry the Gateway's addresses at this interval
+_OVERDUE_SECONDS = 2.0  # after this time without an answer, the next address is dialled too
 _LARGE_MESSAGE = 8 << 10  # bytes; about 30 services
 
 log = structlog.get_logger(__name__)
@@ -232,27 +240,44 @@ class PeerLink:
 
     async def _open_any(self, targets: Sequence[Target]) -> tuple[Channel, ClientStream]:
         """Open the data stream at the first of *targets* that answers. There must be at least one target."""
-        failures: list[tuple[str, Exception]] = []
+        failures: dict[Target, Exception] = {}
+        opened: list[tuple[Target, Channel, ClientStream]] = []
+
+        async def dial(target: Target, overdue: Callable[[], None]) -> bool:
+            self._address = str(target)
+            try:
+                opened.append((target, *await self._open(target, overdue)))
+            except (StreamClosed, PeerRefusedError) as error:
+                failures[target] = error
+            return target not in failures
+
         try:
-            for target in targets:
+            await dial_until_open(targets, dial)
+            if opened:
+                target, channel, stream = opened.pop()
                 self._address, self._announced = str(target), target.announced
-                try:
-                    return await self._open(target)
-                except (StreamClosed, PeerRefusedError) as error:
-                    # An error at one of the Gateway's own addresses is the best one to report.
-                    if not failures or target.announced is None:
-                        failures.append((self._address, error))
-            self._address = failures[-1][0]
-            raise failures[-1][1]
+                return channel, stream
+            # An error at one of the Gateway's own addresses is the best one to report.
+            target = next((each for each in reversed(targets) if each.announced is None), targets[0])
+            self._address = str(target)
+            raise failures[target]
         finally:
             failures.clear()  # the errors would form a reference cycle with this frame (D61)
+            for _, unused, _ in opened:
+                await unused.close()
 
-    async def _open(self, target: Target) -> tuple[Channel, ClientStream]:
+    async def _open(
+        self, target: Target, overdue: Callable[[], None] = lambda: None
+    ) -> tuple[Channel, ClientStream]:
         """Open the data stream at *target*. If that succeeds, the caller must close the channel."""
         channel = self._parts.connect(target.host, target.port)
         try:
             async with self._parts.syncs.dialling():
-                stream = await self._parts.open(channel, self._remote, self._hello)
+                timer = asyncio.get_running_loop().call_later(_OVERDUE_SECONDS, overdue)
+                try:
+                    stream = await self._parts.open(channel, self._remote, self._hello)
+                finally:
+                    timer.cancel()
             if target.announced is None:
                 self._shown = stream.certificate
             check_certificate(self._remote, stream.certificate)

@@ -2,13 +2,16 @@
 
 import asyncio
 import socket
-from collections.abc import Awaitable, Callable
-from typing import NamedTuple
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from functools import partial
+from itertools import groupby
+from typing import Any, NamedTuple
 
-from peerd.limits import PEER_ADDRESSES, hit
+from peerd.limits import PEER_ADDRESSES, TOLD_GATEWAYS, hit
 from peerd.model.address import ip_text, parse_ip
 from peerd.model.federation import HostPort, RemotePeer
 from peerd.transport.address import join_address
+from peerd.transport.tasks import cancel_all
 
 Resolve = Callable[[str], Awaitable[list[str]]]
 """Resolves a host name to its IP addresses. An IP address resolves to itself. Raises OSError."""
@@ -25,6 +28,10 @@ class Target(NamedTuple):
         return join_address(self.host, self.port)
 
 
+Dial = Callable[[Target, Callable[[], None]], Coroutine[Any, Any, bool]]
+"""Returns whether the target is open now. It calls its second argument if it is overdue."""
+
+
 class Targets:
     """The addresses of one peer."""
 
@@ -32,8 +39,9 @@ class Targets:
         self._remote = remote
         self._resolve = resolve
         self._resolve_announced = resolve_announced
+        self._passed = 0  # announced addresses that earlier rounds have tried
         self.announced = remote.announced
-        """The addresses that the peer announced last. They may change while the link runs."""
+        """The peer's announced addresses, the most promising first. They may change while the link runs."""
         self.reported: tuple[HostPort, ...] = ()
         """Where other members say that the peer of an automatic link is now."""
         self.refused = ""
@@ -46,7 +54,7 @@ class Targets:
         written = [(name, self._remote.port, None) for name in self._remote.addresses]
         for name, port, announced in (
             *written,
-            *((*place, place) for place in (*self.announced, *self.reported)),
+            *((*place, place) for place in (*self._some_announced(), *self.reported)),
         ):
             try:
                 addresses = await (self._resolve if announced is None else self._resolve_announced)(name)
@@ -58,10 +66,46 @@ class Targets:
         if not targets:
             raise OSError("; ".join(failures) or "the Gateway has no address; add one to spec.addresses")
         ordered = sorted(targets.values(), key=lambda target: str(target) == self.refused)
-        if len(ordered) > PEER_ADDRESSES.value:
+        own = [target for target in ordered if target.announced is None]
+        others = [target for target in ordered if target.announced is not None]
+        if unused := {*own[PEER_ADDRESSES.value :], *others[PEER_ADDRESSES.value :]}:
             hit(PEER_ADDRESSES)
-            del ordered[PEER_ADDRESSES.value :]
-        return ordered
+        return [target for target in ordered if target not in unused]
+
+    def _some_announced(self) -> tuple[HostPort, ...]:
+        """Return the most promising announced addresses, and in each round some more of the others."""
+        first, rest = self.announced[: TOLD_GATEWAYS.value], self.announced[TOLD_GATEWAYS.value :]
+        if not rest:
+            return first
+        start, room = self._passed % len(rest), max(1, PEER_ADDRESSES.value - len(first) - len(self.reported))
+        self._passed = start + room
+        return (*first, *(rest[start:] + rest[:start])[:room])
+
+
+async def dial_until_open(targets: Sequence[Target], dial: Dial) -> None:
+    """Dial *targets* in their order, until one is open or all have failed.
+
+    A dead address may hang for ten seconds, so the next one is dialled beside it when it is overdue. But all
+    addresses of the Gateway must fail before an announced one counts, because the link is then outdated.
+    """
+    for _, group in groupby(targets, key=lambda target: target.announced is None):
+        waiting, tasks, goes_on = list(group), list[asyncio.Task[bool]](), asyncio.Event()
+        try:
+            while waiting or not all(task.done() for task in tasks):
+                if waiting:
+                    tasks.append(asyncio.create_task(dial(waiting.pop(0), goes_on.set)))
+                    tasks[-1].add_done_callback(partial(_wake, goes_on))
+                await goes_on.wait()
+                goes_on.clear()
+                if any(task.done() and task.result() for task in tasks):
+                    return
+        finally:
+            await cancel_all(*tasks)
+            tasks.clear()  # a task may hold an error, which would form a cycle with this frame (D61)
+
+
+def _wake(event: asyncio.Event, _task: object) -> None:
+    event.set()
 
 
 def resolver_of_announced(resolve: Resolve, owner: Callable[[bytes], str]) -> Resolve:

@@ -133,6 +133,10 @@ class DirectChecks:
         self._after_failure = TokenBucket(_WHOLE_RATE, PROBES.value, clock.monotonic())
         self._paths: Counter[float] = Counter()  # how many are checked, by the seconds between two checks
 
+    async def turn(self) -> None:
+        """Wait until a single further check may begin."""
+        await self._rate.turn()
+
     async def repeat(
         self,
         ask: DirectCheck,

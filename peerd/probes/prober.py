@@ -26,6 +26,7 @@ from peerd.probes.handshakes import find_failure
 from peerd.probes.held_connections import HeldConnections
 from peerd.probes.loss import LossMeter
 from peerd.probes.pace import DirectChecks, Rate, Tasks, check, check_or_knock
+from peerd.probes.reserves import ReserveSearch
 from peerd.probes.results import Address, LinkResults
 from peerd.probes.workloads import WorkloadProber
 from peerd.transport.tasks import first_of
@@ -99,19 +100,32 @@ class Prober:
 
     def gateways(self, changes: Iterable[tuple[tuple[str, str, str], NetworkGateway | None]]) -> None:
         """Receive changed addresses from derivation (`Commit.paths`)."""
+        updated: dict[ObjectKey, None] = {}
         for (namespace, name, text), gateway in changes:
             key = ObjectKey(namespace, name)
-            addresses = self._links.setdefault(key, LinkResults()).addresses
-            address = addresses.get(text)
-            if address is not None and gateway is not None and _asks_the_same(address.gateway, gateway):
-                address.gateway = gateway
-            else:
-                if address is not None:
-                    self._tasks.stop(addresses.pop(text), *address.records.values())
-                if gateway is not None:
-                    addresses[text] = Address(gateway)
-                    self._tasks.start(addresses[text], partial(self._follow_address, key, addresses[text]))
+            link = self._links.setdefault(key, LinkResults())
+            if gateway is not None and gateway.reserve:
+                link.reserves[text] = gateway
+            elif link.reserves.pop(text, None):
+                link.tried_at.pop(text, None)
+            if gateway is None or not gateway.reserve or text in link.addresses:
+                self._follow(key, text, gateway)
+            updated[key] = None
+        for key in updated:  # only now: half of a change could look as if no address were silent
             self._updated(key)
+
+    def _follow(self, key: ObjectKey, text: str, gateway: NetworkGateway | None) -> None:
+        """Start, keep or end the regular probes of one address."""
+        addresses = self._links[key].addresses
+        address = addresses.get(text)
+        if address is not None and gateway is not None and _asks_the_same(address.gateway, gateway):
+            address.gateway = gateway
+        else:
+            if address is not None:
+                self._tasks.stop(addresses.pop(text), *address.records.values())
+            if gateway is not None:
+                addresses[text] = Address(gateway)
+                self._tasks.start(addresses[text], partial(self._follow_address, key, addresses[text]))
 
     def links(self, changes: Iterable[tuple[str, ProbedLink | None]]) -> None:
         for link, known in changes:
@@ -148,9 +162,34 @@ class Prober:
             self._workloads.check_soon(results.groups[target.kind], target)
 
     def _updated(self, key: ObjectKey) -> None:
-        if self._links[key].is_empty:
-            del self._links[key]
+        link = self.results(key)  # a check may end just after its link
+        if link.is_empty:
+            self._tasks.stop(self._links.pop(key, None))
+        elif link not in self._tasks and link.needs_search:
+            self._tasks.start(link, partial(self._search_reserves, key, link))
         self._changed(key)
+
+    async def _search_reserves(self, key: ObjectKey, link: LinkResults) -> None:
+        def follow(text: str, gateway: NetworkGateway | None) -> None:
+            self._follow(key, text, gateway)
+            self._changed(key)
+
+        while link.needs_search:
+            await ReserveSearch(link, self._clock, self._direct.turn, self._answers_once, follow).run()
+        self._tasks.finish(link)
+
+    async def _answers_once(self, gateway: NetworkGateway) -> bool:
+        """Return whether a reserve may work. Its regular probes then check the identity."""
+        resolve = self._resolve_announced if gateway.address_from_peer else self._resolve
+        try:
+            ips = (await resolve(gateway.value))[: PEER_ADDRESSES.value]
+        except OSError:
+            return False
+        for ip in ips:
+            attempt = partial(find_failure, self._probe, ip, gateway.address.hbone_mtls_port, None)
+            if not await check(attempt, [sum(_WAITS)]):
+                return True
+        return False
 
     async def _follow_address(self, key: ObjectKey, address: Address) -> None:
         """Keep one task for each IP address behind a gateway's address."""
@@ -172,7 +211,7 @@ class Prober:
                     checks = address.records[ip] = GatewayChecks()
                     self._tasks.start(checks, partial(self._follow_ip, key, address, ip))
             if (address.unresolved, list(address.records)) != before:
-                self._changed(key)
+                self._updated(key)
             if address.records and not is_name:
                 return
             await asyncio.sleep(LOOKUP_SECONDS)
@@ -262,7 +301,7 @@ class Prober:
             log.info(
                 "gateway_probed", gateway=str(key), address=address, problem=checks.failure, health=health
             )
-        self._changed(key)
+        self._updated(key)
 
 
 def _by_link(changes: Iterable[tuple[tuple[str, str], _T]]) -> defaultdict[str, list[tuple[str, _T]]]:

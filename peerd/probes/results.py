@@ -3,9 +3,11 @@
 from collections.abc import Collection, Iterable, Iterator
 
 from peerd.derive.imports.health import address_text
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model.address import Workload, parse_ip
 from peerd.model.federation import Answers, HostPort, NetworkGateway
 from peerd.model.gateway_history import host_port
+from peerd.model.printable import some
 from peerd.model.routing import Health, PathQuality, Probed, ProbedAddress, ProbedLink
 from peerd.probes.checks import Checks
 from peerd.probes.gateway_checks import GatewayChecks
@@ -47,6 +49,11 @@ class Address:
     def answers(self) -> bool:
         return any(each.answers for each in self.records.values())
 
+    @property
+    def is_given_up(self) -> bool:
+        """Whether its failure is its own. A host name without any address has no checks that could tell."""
+        return self.replaced or (bool(self.unresolved) and not self.records)
+
     def result(self) -> ProbedAddress | None:
         health = self.agreed_health
         if health is None:
@@ -76,6 +83,8 @@ class LinkResults:
     def __init__(self) -> None:
         self.known = ProbedLink()
         self.addresses: dict[str, Address] = {}
+        self.reserves: dict[str, NetworkGateway] = {}  # those that are awake are also in `addresses`
+        self.tried_at: dict[str, float] = {}  # of the reserves that have failed (reserves.py)
         self.targets: dict[str, Target] = {}
         self.endpoints: dict[str, Workload] = {}
         self.groups: dict[Kind, Group] = {}
@@ -86,7 +95,19 @@ class LinkResults:
 
     @property
     def is_empty(self) -> bool:
-        return not (self.addresses or self.targets or self.endpoints) and self.known == ProbedLink()
+        has_paths = self.addresses or self.reserves or self.targets or self.endpoints
+        return not has_paths and self.known == ProbedLink()
+
+    @property
+    def needs_reserves(self) -> bool:
+        """Whether there are reserves, and an address fails that is none of them."""
+        regular = (each for each in self.addresses.values() if not each.gateway.reserve)
+        return bool(self.reserves) and any(each.health is Health.FAILING for each in regular)
+
+    @property
+    def needs_search(self) -> bool:
+        """Whether reserves must wake, or may have to sleep again."""
+        return self.needs_reserves or any(each.gateway.reserve for each in self.addresses.values())
 
     @property
     def carries_calls(self) -> bool:
@@ -176,9 +197,9 @@ class LinkResults:
             address.replaced = False
         elif failure and was_failing:
             # Another address must have answered between two failures of this one. So no address counts if
-            # the whole gateway was down.
+            # the whole gateway was down. A timeout takes seconds, so the other's latest answer may be newer.
             address.replaced |= any(
-                each.answers and record.since < (each.answered_at or 0.0) <= began
+                each.answers and each.since <= began and record.since < (each.answered_at or 0.0)
                 for other in self.addresses.values()
                 if other is not address
                 for each in other.records.values()
@@ -202,7 +223,7 @@ class LinkResults:
         """
         addresses = self._sorted()
         reached = [each for each in addresses if each.answers]
-        if not reached or any(not each.answers and not each.replaced for each in addresses):
+        if not reached or any(not each.answers and not each.is_given_up for each in addresses):
             return None
         answering = [each for each in reached if not each.replaced] or reached
         silent = [each for each in addresses if each not in answering]
@@ -227,7 +248,8 @@ class LinkResults:
         if health is None:
             return PathFacts(Path.PROBING, "not probed yet")
         if health is not Health.GOOD:
-            return PathFacts(Path.UNREACHABLE if health is Health.FAILING else Path.RECOVERING, message)
+            path = Path.UNREACHABLE if health is Health.FAILING else Path.RECOVERING
+            return PathFacts(path, message, (HBONE_PORT,))
         if not self.known.needs_gateway:
             return PathFacts(Path.SAME_NETWORK, message)
         gateway = self.gateway_facts()
@@ -286,7 +308,13 @@ class LinkResults:
             return PathFacts(_ANSWERING[best], message)
         if any(each.health is None for each in addresses):
             return PathFacts(Path.PROBING, "not probed yet")
-        return PathFacts(Path.UNREACHABLE, "; ".join(failures))
+        others = [each.gateway for each in self._sorted() if each.gateway.spare and not each.gateway.reserve]
+        others += self.reserves.values()
+        if others:
+            others.sort(key=lambda each: (each.address_from_peer, each.reserve))
+            failures.append(f"peerd also tries {some(list(map(address_text, others)))}")
+        ports = sorted({each.gateway.address.hbone_mtls_port for each in addresses})
+        return PathFacts(Path.UNREACHABLE, "; ".join(failures), tuple(ports))
 
     def _sorted(self) -> list[Address]:
         return [self.addresses[text] for text in sorted(self.addresses)]

@@ -60,13 +60,13 @@ class PathFacts(Record, frozen=True):
 
     path: Path = Path.UNKNOWN
     message: str = ""
+    ports: tuple[int, ...] = ()  # at which an unreachable peer was tried, if they are known
 
 
 _PATH_PROBLEMS = {
     Path.UNKNOWN: PathProblem.PeerGatewayUnknown,
     Path.RECOVERING: PathProblem.PeerRecovering,
     Path.LOSSY: PathProblem.PeerPathIsLossy,
-    Path.UNREACHABLE: PathProblem.PeerFailsProbes,
     Path.WORKLOADS_UNREACHABLE: PathProblem.PeerPodsSilent,
     Path.GATEWAY_NEEDED: PathProblem.PeerGatewayNeeded,
     Path.UNTRUSTED: PathProblem.PeerDistrustsUs,
@@ -76,8 +76,12 @@ _PATH_PROBLEMS = {
 
 def path_problem(facts: PathFacts, link: str = "") -> Diagnostic | None:
     """Judge the way to a peer's endpoints, for its condition, the page and `check`."""
+    details = facts.message and f"; {facts.message}"
+    if facts.path is Path.UNREACHABLE:
+        ports = " and ".join(f"port {port}" for port in facts.ports) or "port 15008 or its node port"
+        return PathProblem.PeerFailsProbes(link, "", details, ports)
     kind = _PATH_PROBLEMS.get(facts.path)
-    return None if kind is None else kind(link, "", facts.message and f"; {facts.message}")
+    return None if kind is None else kind(link, "", details)
 
 
 def with_affected(facts: PathFacts, affected: Affected) -> PathFacts:
@@ -90,7 +94,7 @@ def with_affected(facts: PathFacts, affected: Affected) -> PathFacts:
         )
         if count
     ]
-    return PathFacts(facts.path, "; ".join(filter(None, [facts.message, *texts])))
+    return PathFacts(facts.path, "; ".join(filter(None, [facts.message, *texts])), facts.ports)
 
 
 class PeerFacts(Record, frozen=True):

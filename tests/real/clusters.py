@@ -125,10 +125,12 @@ class Cluster:
         selector = "gateway.networking.k8s.io/gateway-name,peerd.io/generated"
         return self.items(kind, "--selector", selector, "--all-namespaces")
 
-    def trust_domain(self):
-        """Return the trust domain, as the cluster's card has it."""
+    def card(self):
         command = [str(Path(sys.prefix, "bin/peerd")), "multicluster", "card", "--context", self.context]
-        return yaml.safe_load(subprocess.check_output(command, timeout=120))["trustDomain"]
+        return yaml.safe_load(subprocess.check_output(command, timeout=120))
+
+    def trust_domain(self):
+        return self.card()["trustDomain"]
 
     def link_to(self, other):
         """Return this cluster's Gateway for the cluster *other*."""

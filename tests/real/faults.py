@@ -94,9 +94,10 @@ def api_server_away(cluster, pods):
     return address_dead(cluster, pods, cluster.get("service", "kubernetes", "default")["spec"]["clusterIP"])
 
 
-def address_dead(cluster, pods, address):
-    """Drop all packets between *pods* and an IP address, such as that of another cluster's load balancer."""
-    rules = [f"OUTPUT --destination {address} {VANISH}", f"INPUT --source {address} {VANISH}"]
+def address_dead(cluster, pods, *addresses):
+    """Drop all packets between *pods* and IP addresses, such as that of another cluster's load balancer."""
+    ways = "OUTPUT --destination", "INPUT --source"
+    rules = [f"{way} {address} {VANISH}" for address in addresses for way in ways]
     return _firewall(cluster, [(pod, rules) for pod in pods], 420)
 
 

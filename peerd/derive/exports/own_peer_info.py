@@ -9,14 +9,13 @@ import msgspec
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
-from peerd.derive.imports.entrances import hbone_port, select_addresses, sidecar_port, status_addresses
+from peerd.derive.imports.entrances import hbone_port, sidecar_port, status_addresses
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
-from peerd.limits import TOLD_NODES
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import SUSPECTS_CAPABILITY, UNREAD_CAPABILITY, DataPlaneAddress, PeerInfo
@@ -101,21 +100,27 @@ class OwnPeerInfo:
         problem = LinkProblem.GatewayLacksSidecarPort(f"Gateway/{key}", "spec.listeners", announced)
         return keyed([problem])
 
-    def _addresses(self, ctx: Context, gateway: Gateway) -> tuple[DataPlaneAddress, ...]:
-        """Return the load balancer's addresses, or the nodes' addresses if an annotation selects NodePort."""
+    def _addresses(
+        self, ctx: Context, gateway: Gateway, *, internal: bool = False
+    ) -> tuple[DataPlaneAddress, ...]:
+        """Return the load balancer's addresses, or the nodes' addresses if an annotation selects NodePort.
+
+        With *internal*, return the second addresses of those nodes that have two.
+        """
         port, control_port = hbone_port(gateway) or HBONE_PORT, exposed_port(gateway) or 0
         if SERVICE_TYPE.read(gateway.metadata) != "NodePort":
             return tuple(
                 msgspec.structs.replace(address, control_port=control_port)
-                for address in status_addresses(gateway, port)
+                for address in (() if internal else status_addresses(gateway, port))
             )
         for service in ctx.find(self._services, str(gateway.key)):
             node_ports = {each.port: each.node_port for each in service.spec.ports}
             if node_port := node_ports.get(port, 0):
-                nodes = select_addresses(self._nodes.addresses(ctx, service), TOLD_NODES.value)
+                nodes = self._nodes.addresses(ctx, service)
+                hosts = filter(None, nodes.values() if internal else nodes)
                 control_node_port = node_ports.get(control_port, 0)
                 return tuple(
-                    DataPlaneAddress("IPAddress", address, node_port, control_node_port) for address in nodes
+                    DataPlaneAddress("IPAddress", address, node_port, control_node_port) for address in hosts
                 )
         return ()
 
@@ -150,6 +155,9 @@ class OwnPeerInfo:
             draining=ctx.get(self.draining, ONLY) or 0,
             sidecar_port=ctx.get(self.sidecar_port, ONLY) or 0,
             links=0 if links is None else _rounded_up(links.amount),
+            internal_addresses=tuple(
+                address for gateway in gateways for address in self._addresses(ctx, gateway, internal=True)
+            ),
         )
 
 

@@ -1,9 +1,11 @@
 """The nodes at which other clusters can reach a gateway with a NodePort."""
 
+from peerd.derive.imports.candidates import select_addresses
 from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import NodeEntrance, PodFacts
+from peerd.limits import TOLD_NODES
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.model.mesh import Settings
@@ -22,8 +24,8 @@ class NodePorts:
             "Pods by namespace of gateways", near, lambda _uid, pod: (pod.shape.namespace,)
         )
 
-    def addresses(self, ctx: Context, service: Service) -> list[str]:
-        """Return the sorted addresses of the nodes that can carry a connection to *service*.
+    def addresses(self, ctx: Context, service: Service) -> dict[str, str]:
+        """Map the address of each node that can carry a connection to *service* to its second one, if any.
 
         Like a cloud's load balancer, it leaves out those that are being removed or are excluded by a label.
         If no node remains, return those that are most likely to work. The conditions may be wrong: all nodes
@@ -47,4 +49,5 @@ class NodePorts:
             ]
         for names in preferences:
             nodes = [node for node in nodes if node.name in names] or nodes
-        return sorted({node.address for node in nodes})
+        addresses = dict(sorted((node.address, node.internal) for node in nodes))
+        return {each: addresses[each] for each in select_addresses(list(addresses), TOLD_NODES.value)}

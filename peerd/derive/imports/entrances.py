@@ -1,17 +1,15 @@
 """The addresses of a peer's gateway: written in the link, announced by the peer or recorded in the status."""
 
-from collections.abc import Callable, Sequence
-from heapq import nsmallest
-from typing import TypeVar
+from collections.abc import Callable, Iterable
 
 import msgspec
-import xxhash
 
+from peerd.derive.imports.candidates import choose, place_of
 from peerd.derive.imports.outdated_links import LinkAddresses, OutdatedLink, find_outdated
-from peerd.limits import TOLD_GATEWAYS
+from peerd.limits import PEER_ADDRESSES
 from peerd.model import keys
 from peerd.model.address import is_loopback, parse_ip
-from peerd.model.federation import DataPlaneAddress, GatewayHistory, GatewayRecord, HostPort, PeerInfo
+from peerd.model.federation import DataPlaneAddress, GatewayHistory, GatewayRecord, PeerInfo
 from peerd.model.gateway_history import announced_places, host_port
 from peerd.model.gateway_record import read_record, recorded_history
 from peerd.model.generated import GENERATED_VALUE, LINK_PREFIX
@@ -24,7 +22,6 @@ XDS_PORT = 15012
 SIDECAR_PORT = "15443"
 
 _ORDINARY = frozenset({"IPAddress", "Hostname"})
-_Address = TypeVar("_Address")
 
 
 def is_automatic(gateway: Gateway) -> bool:
@@ -62,22 +59,6 @@ def status_addresses(gateway: Gateway, port: int) -> tuple[DataPlaneAddress, ...
     )
 
 
-def select_addresses(addresses: Sequence[_Address], limit: int, home: str = "") -> tuple[_Address, ...]:
-    """Return at most *limit* of *addresses*, in their order.
-
-    The limit is needed because a cluster may have thousands of nodes, and each service gets an endpoint for
-    each address. The rank of an address depends only on that address and on *home*, so adding or removing a
-    node does not change the order of the other nodes. Each cluster passes its own id as *home*, so that
-    different clusters choose different nodes.
-    """
-    if len(addresses) <= limit:
-        return tuple(addresses)
-    selected = set(
-        nsmallest(limit, addresses, key=lambda each: xxhash.xxh64_intdigest(f"{home} {each}".encode()))
-    )
-    return tuple(address for address in addresses if address in selected)
-
-
 def xds_port(gateway: Gateway) -> int:
     return next((each.port for each in gateway.spec.listeners if each.name == XDS_LISTENER), XDS_PORT)
 
@@ -85,12 +66,13 @@ def xds_port(gateway: Gateway) -> int:
 class Entrances(Record, frozen=True):
     """The addresses of a peer's gateway.
 
-    The flag in `used` and `spare` is true if the address comes from the peer, not from the link.
+    The flag in `used`, `spare` and `reserves` is true if the address comes from the peer, not from the link.
     """
 
     used: tuple[tuple[DataPlaneAddress, bool], ...] = ()
     spare: tuple[tuple[DataPlaneAddress, bool], ...] = ()  # probed as possible replacements
-    announced: tuple[DataPlaneAddress, ...] = ()  # sent by the peer; may replace the link's addresses
+    reserves: tuple[tuple[DataPlaneAddress, bool], ...] = ()  # the same, but only while another address fails
+    announced: tuple[DataPlaneAddress, ...] = ()  # sent by the peer, the most promising first
     refused: tuple[str, ...] = ()  # announced, but not used because they cannot belong to the peer
     outdated: OutdatedLink | None = None
     record: GatewayRecord = GatewayRecord()  # for the Gateway's status
@@ -111,7 +93,7 @@ def find_entrances(
 
     *info* is the peer's description. An address in *info* is used only if *usable* returns true for its host.
     *home* is our cluster id. If this replica is *cut_off* from the peer, another one may have recorded newer
-    addresses in the Gateway's status. Beside an istiod, only mirrors can follow a peer's nodes.
+    addresses in the Gateway's status. Beside an istiod, only mirrors can lead calls to other addresses.
 
     An automatic link only repeats what clusters have announced. So its addresses count only while the peer
     itself announces them, and they never have the rank of addresses that an operator wrote.
@@ -130,62 +112,84 @@ def find_entrances(
         return Entrances(() if automatic else tuple((address, False) for address in own))
     if automatic:
         # istiod uses the link's addresses even after the peer has moved.
-        places = set(map(_place, own)) if beside_istiod else announced_places(info)
-        own = tuple(each for each in own if _place(each) in places and (_is_here(each) or usable(each.value)))
-    # Use plain tuples, because `select_addresses` hashes their text.
-    plain = {(address.type, address.value, address.port): address for address in info.addresses}
-    selected = [plain[key] for key in select_addresses(tuple(plain), TOLD_GATEWAYS.value, home)]
-    announced = tuple(address for address in selected if _has_ports(address) and usable(address.value))
+        places = set(map(place_of, own)) if beside_istiod else announced_places(info)
+        own = tuple(
+            each for each in own if place_of(each) in places and (_is_here(each) or usable(each.value))
+        )
     has_node_ports = PREFERRED_SERVICE_TYPE.read(gateway.metadata) == "NodePort"
+    written = _written_nodes(gateway, own, info) if has_node_ports and not automatic else ()
+    choice = choose(info, written, history.data, usable, home)
     prefers_announced = has_node_ports or not own
-    refused = (
-        tuple(address.value for address in selected if address not in announced) if prefers_announced else ()
-    )
+    refused = choice.refused if prefers_announced else ()
+    is_fixed = beside_istiod and not has_mirrors
     follows = (
-        bool(announced) and prefers_announced and (not beside_istiod or (has_mirrors and has_node_ports))
+        bool(choice.usual) and prefers_announced and (not beside_istiod or (has_mirrors and has_node_ports))
     )
     # If a user has edited the Gateway, it may no longer lead to the cluster that announced these addresses.
     is_same = cluster == info.cluster if cluster else history.link == dialled
-    current = announced if is_same else ()
+    announced = choice.announced if is_same else ()
+    current = tuple(each for each in choice.best if each in announced) or (choice.usual if is_same else ())
     link = LinkAddresses(() if follows else own, dialled, xds_port(gateway))
-    outdated = find_outdated(link, info, current, history, beside_istiod=beside_istiod)
+    silent = set(history.data.silent)
+    # Mirrors leave only a dead address, because Envoys may be unable to dial the port of the new one.
+    stays = is_fixed or (beside_istiod and not silent.issuperset(map(place_of, own)))
+    outdated = find_outdated(link, info, current, history, beside_istiod=stays)
     hosts = {host_port(host, 0)[0] for host in dialled}
     previous = tuple(place for place in history.previous if place[0] in hosts)
     record = GatewayRecord() if outdated is None else GatewayRecord(current, previous)
+
+    used = choice.best if follows else own if outdated is None else outdated.used
+    if not (follows or is_fixed) and used and silent.issuperset(map(place_of, used)):
+        # The peer still announces these addresses, so the link is not outdated. But only others answer.
+        used = tuple(each for each in current if place_of(each) in history.data.answering) or used
+    has_choice = follows or (is_same and bool(own))
+    spare = (*choice.usual, *choice.best) if has_choice else ()
+    # The addresses that the peer announces never have the rank of written ones, unless the link has them too.
+    trusted = {place_of(each) for each in (*own, *written) if not automatic or _is_here(each)}
     if follows:
-        used_announced = tuple((address, True) for address in announced)
-        return Entrances(used_announced, announced=current, refused=refused, outdated=outdated, record=record)
-    written = {_place(address) for address in own if not automatic or _is_here(address)}
-    known = {_place(address): address for address in (*current, *own)}
-    used = {_place(address): address for address in (own if outdated is None else outdated.used)}
+        trusted -= set(map(place_of, choice.announced))
+    seen = set[tuple[str, int]]()
+
+    def flagged(addresses: Iterable[DataPlaneAddress]) -> tuple[tuple[DataPlaneAddress, bool], ...]:
+        """Leave out the addresses of the earlier calls."""
+        new = {place: each for each in addresses if (place := place_of(each)) not in seen}
+        seen.update(new)
+        return tuple((each, place not in trusted) for place, each in new.items())
+
     return Entrances(
-        tuple((address, place not in written) for place, address in used.items()),
-        tuple((known[place], place not in written) for place in known if own and place not in used),
-        current,
-        refused,
-        outdated,
-        record,
+        used=flagged(used),
+        spare=flagged(spare if follows else (*spare, *own)),
+        reserves=flagged(choice.reserves if has_choice and not is_fixed else ()),
+        announced=announced,
+        refused=refused,
+        outdated=outdated,
+        record=record,
     )
+
+
+def _written_nodes(
+    gateway: Gateway, own: Iterable[DataPlaneAddress], info: PeerInfo
+) -> tuple[DataPlaneAddress, ...]:
+    """Return the link's addresses, also with the node port of the peer: a link need not have that one."""
+    with_node_port = (
+        DataPlaneAddress(each.type or "IPAddress", each.value, node.port)
+        for node in info.addresses[:1]
+        for each in gateway.spec.addresses[: PEER_ADDRESSES.value]
+        if (each.type or "IPAddress") in _ORDINARY and each.value
+    )
+    return (*with_node_port, *own)
 
 
 def _is_newer(record: GatewayRecord, info: PeerInfo, history: GatewayHistory) -> bool:
     """Return whether *record* shows a move of the gateway that this replica has missed."""
-    announced = announced_places(info)
+    announced = announced_places(info).union(map(place_of, info.internal_addresses))
     has_left = not announced.isdisjoint(record.previous)
-    return has_left or not announced.union(history.previous).issuperset(map(_place, record.current))
-
-
-def _place(address: DataPlaneAddress) -> HostPort:
-    return host_port(address.value, address.port)
+    return has_left or not announced.union(history.previous).issuperset(map(place_of, record.current))
 
 
 def _is_here(address: DataPlaneAddress) -> bool:
     """Peerd writes a loopback address into a link only if both clusters run on this machine."""
     return is_loopback(parse_ip(address.value))
-
-
-def _has_ports(address: DataPlaneAddress) -> bool:
-    return 0 < address.port < 65536 and 0 <= address.control_port < 65536
 
 
 def recorded_entrances(gateway: Gateway) -> GatewayRecord:

@@ -2,7 +2,7 @@
 
 They come from Gateways of class `istio-remote`. If such a Gateway has an HBONE listener, its own addresses
 are used as long as they are not outdated (outdated_links.py). If the Gateway has no HBONE listener, or if it
-prefers NodePort, the addresses that the peer announces are used (decision D15).
+prefers NodePort, the addresses that the peer announces are used (decision D15, candidates.py).
 """
 
 import msgspec
@@ -78,11 +78,12 @@ def network_gateways(
     account, namespace = gateway.service_account, meta.namespace
     if info is not None and info.gateway_service_account and not GATEWAY_ACCOUNT.read(meta):
         account, namespace = info.gateway_service_account, info.gateway_namespace or namespace
-    addresses = [(*entrance, False) for entrance in entrances.used]
+    addresses = [(*entrance, False, 0) for entrance in entrances.used]
     if spare:
-        addresses += [(*entrance, True) for entrance in entrances.spare]
+        addresses += [(*entrance, True, 0) for entrance in entrances.spare]
+        addresses += [(*entrance, True, number) for number, entrance in enumerate(entrances.reserves, 1)]
     gateways: list[NetworkGateway] = []
-    for address, from_peer, is_spare in addresses:
+    for address, from_peer, is_spare, reserve in addresses:
         ip = parse_address(address.value)
         if not 0 < address.port < 65536 or (address.type == "IPAddress" and ip is None):
             continue
@@ -104,6 +105,7 @@ def network_gateways(
                 cluster=meta.labels.get(keys.CLUSTER) or (info.cluster if info is not None else ""),
                 created=meta.creation_timestamp,
                 spare=is_spare,
+                reserve=reserve,
             )
         )
     return tuple(gateways)

@@ -41,8 +41,8 @@ def find_outdated(
 ) -> OutdatedLink | None:
     """Return the outdated parts of a *link*, or None.
 
-    *usable* are the addresses of *info* that may be used here. In the mode `beside`, no address is replaced,
-    because istiod reads only the Gateway.
+    *usable* are the addresses of *info* that may be used here. With *beside_istiod*, no address is
+    replaced, because istiod keeps that of the Gateway.
     """
     if not usable:
         return None

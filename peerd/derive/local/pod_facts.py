@@ -18,17 +18,30 @@ from peerd.model.record import Record, shared
 
 _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
 _NO_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
-# The cluster autoscaler, Karpenter since and before 1.0, GKE and Kubernetes taint a node that goes away.
+# The cluster autoscaler, Karpenter since and before 1.0, AWS, GKE and Kubernetes taint a node that goes away.
 _LEAVING = frozenset(
     {
         "ToBeDeletedByClusterAutoscaler",
         "karpenter.sh/disrupted",
         "karpenter.sh/disruption",
+        "aws-node-termination-handler/spot-itn",
+        "aws-node-termination-handler/asg-lifecycle-termination",
+        "aws-node-termination-handler/scheduled-maintenance",
         "cloud.google.com/impending-node-termination",
         "node.cloudprovider.kubernetes.io/shutdown",
         "node.kubernetes.io/out-of-service",
     }
 )
+_LEAVING_CONDITIONS = "PreemptScheduled", "TerminateScheduled"  # of Azure
+# Virtual nodes run no kube-proxy, so they have no node ports. These labels or taints mark them.
+_VIRTUAL_LABELS = frozenset(
+    {
+        ("eks.amazonaws.com/compute-type", "fargate"),
+        ("type", "virtual-kubelet"),
+        ("liqo.io/type", "virtual-node"),
+    }
+)
+_VIRTUAL_KEYS = frozenset({"virtual-kubelet.io/provider", "node-role.kubernetes.io/virtual-node"})
 
 
 def node_locality(node: Node) -> Locality | None:
@@ -46,26 +59,30 @@ class NodeEntrance(Record, frozen=True):
     ready: bool
     is_leaving: bool = False
     is_excluded: bool = False  # from load balancers
+    internal: str = ""  # its second address, if `address` is an external one
 
 
 def node_entrance(node: Node) -> NodeEntrance | None:
-    """Return the address at which peers can reach a node's ports.
+    """Return the address at which peers can reach a node's ports, or None if it has no such ports.
 
     An external address is preferred. A node without conditions, as in a file, counts as ready.
     """
+    marks, taints = node.metadata.labels, {taint.key for taint in node.spec.taints}
+    if not _VIRTUAL_LABELS.isdisjoint(marks.items()) or not _VIRTUAL_KEYS.isdisjoint((*marks, *taints)):
+        return None
     conditions = {each.type: each.status for each in node.status.conditions}
     ready = (
         conditions.get("Ready", "True") == "True"
         and conditions.get("NetworkUnavailable") != "True"
         and not node.metadata.deletion_timestamp
     )
-    is_leaving = any(taint.key in _LEAVING for taint in node.spec.taints)
-    is_excluded = _NO_LOAD_BALANCERS in node.metadata.labels
-    for address_type in ("ExternalIP", "InternalIP"):
-        for address in node.status.addresses:
-            if address.type == address_type and address.address:
-                return NodeEntrance(node.metadata.name, address.address, ready, is_leaving, is_excluded)
-    return None
+    is_leaving = not _LEAVING.isdisjoint(taints) or "True" in map(conditions.get, _LEAVING_CONDITIONS)
+    first = {each.type: each.address for each in reversed(node.status.addresses) if each.address}
+    internal = first.get("InternalIP", "")
+    if not (address := first.get("ExternalIP", internal)):
+        return None
+    is_excluded, second = _NO_LOAD_BALANCERS in marks, "" if internal == address else internal
+    return NodeEntrance(node.metadata.name, address, ready, is_leaving, is_excluded, second)
 
 
 def node_ips(node: Node) -> tuple[bytes, ...]:

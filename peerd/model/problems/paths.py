@@ -27,11 +27,13 @@ class PathProblem(Area):
         LOSS_FIX.format(cluster="that cluster"),
         means="the path to the peer loses so many packets that calls are slow or fail",
     )
-    PeerFailsProbes = Error[str](
+    PeerFailsProbes = Error[str, str](
         "it does not answer probes{details}",
         "look at its gateway and load balancer, or on a shared network at the routes to its Pods, and at"
-        " firewalls and NetworkPolicies for port 15008",
+        " firewalls and NetworkPolicies for {ports}",
         means="the peer does not answer probes",
+        remedy="look at its gateway and load balancer, or on a shared network at the routes to its Pods, and"
+        " at firewalls and NetworkPolicies for the port in the message",
     )
     PeerPodsSilent = Error[str](
         "its gateway answers, but the Pods behind it do not{details}",

@@ -310,6 +310,7 @@ def peer_info_payload(info: PeerInfo) -> bytes:
         sidecar_port=info.sidecar_port,
         links=info.links,
         trust=None if info.trust is None else _encode_trust(info.trust),
+        internal_addresses=_encode_addresses(info.internal_addresses),
     )
     return message.SerializeToString(deterministic=True)
 
@@ -337,6 +338,7 @@ def decode_peer_info(payload: bytes) -> PeerInfo:
         sidecar_port=message.sidecar_port if message.sidecar_port < 65_536 else 0,
         links=message.links,
         trust=_decode_trust(message.trust) if message.HasField("trust") else None,
+        internal_addresses=_decode_addresses(message.internal_addresses),
     )
 
 

@@ -63,6 +63,8 @@ def nodes_of(info):
 GOING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
 REMOVED, UNNEEDED = "ToBeDeletedByClusterAutoscaler", "DeletionCandidateOfClusterAutoscaler"
 EXCLUDED = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
+FARGATE, VIRTUAL = {"eks.amazonaws.com/compute-type": "fargate"}, "virtual-kubelet.io/provider"
+SPOT = "aws-node-termination-handler/spot-itn"
 THREE = (node(1), node(2), node(3))
 CASES = {
     "a node that stopped reporting": ("Cluster", [node(1), node(2), node(3, LOST)], [1, 2]),
@@ -71,6 +73,11 @@ CASES = {
     "a node that is being deleted": ("Cluster", [node(1), node(2, **GOING)], [1]),
     "a node that the autoscaler removes": ("Cluster", [node(1), node(2, taint=REMOVED)], [1]),
     "a node that Karpenter removes": ("Cluster", [node(1), node(2, taint="karpenter.sh/disrupted")], [1]),
+    "a spot node that AWS takes back": ("Cluster", [node(1), node(2, taint=SPOT)], [1]),
+    "a spot node that Azure takes back": ("Cluster", [node(1), node(2, {"PreemptScheduled": "True"})], [1]),
+    "a spot node that stays": ("Cluster", [node(1), node(2, {"PreemptScheduled": "False"})], [1, 2]),
+    "a node of Fargate": ("Cluster", [node(1), node(2, labels=FARGATE)], [1]),
+    "a virtual kubelet, though no other is ready": ("Cluster", [node(1, LOST), node(2, taint=VIRTUAL)], [1]),
     "a node that may be removed later": ("Cluster", [node(1), node(2, taint=UNNEEDED)], [1, 2]),
     "a node that load balancers avoid": ("Cluster", [node(1), node(2, labels=EXCLUDED)], [1]),
     "only such a node stays": ("Cluster", [node(1, taint=REMOVED), node(2, labels=EXCLUDED)], [2]),
@@ -108,3 +115,12 @@ def test_the_announcement_follows_nodes_and_pods():
     for objects, expected in steps:
         world.apply(changes(text(*objects).encode()))
         assert nodes_of(finish(world).info) == expected
+
+
+def test_a_node_with_two_addresses_announces_its_internal_one_apart():
+    """An older peer reads only the external ones."""
+    both = node(2)
+    both["status"]["addresses"].append({"type": "ExternalIP", "address": "203.0.113.2"})
+    info = derive(text(*gateway("Cluster"), node(1), both)).info
+    assert [each.value for each in info.addresses] == ["10.9.0.1", "203.0.113.2"]
+    assert [(each.value, each.port) for each in info.internal_addresses] == [("10.9.0.2", 31008)]

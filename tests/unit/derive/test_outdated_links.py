@@ -334,3 +334,15 @@ def test_a_move_that_the_status_does_not_show_yet_outlasts_the_connection(moved)
     replica = Replica(NEW, moved.peer.record)
     replica.connect(THIRD)(NOW)
     assert replica.peers[str(WEST)].announced == ((THIRD, 15012),)
+
+
+def test_mirrors_leave_the_links_address_only_when_it_is_dead():
+    """Envoys cannot dial every port, so a working address is worth more than an announced one."""
+    east = East(info(OLD), info(NEW), mode=RunMode.ADDON)
+    for answering, silent, used, text in (
+        ((OLD, NEW), (), OLD, "istiod uses the old address"),
+        ((NEW,), (OLD,), NEW, "peerd uses the new address"),
+    ):
+        east.probed(answering, silent)
+        assert {way.value for way in east.paths.values() if not way.spare} == {used}
+        assert f"{MOVED}; {text} until this is corrected" in east.link_problems

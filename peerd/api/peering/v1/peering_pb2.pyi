@@ -342,7 +342,7 @@ class Segment(_message.Message):
     def __init__(self, name: _Optional[str] = ..., domain: _Optional[str] = ...) -> None: ...
 
 class PeerInfo(_message.Message):
-    __slots__ = ("cluster", "network", "trust_domain", "lineage", "segment", "segment_domain", "addresses", "gateway_service_account", "gateway_namespace", "capabilities", "version", "draining", "sidecar_port", "trust", "links")
+    __slots__ = ("cluster", "network", "trust_domain", "lineage", "segment", "segment_domain", "addresses", "gateway_service_account", "gateway_namespace", "capabilities", "version", "draining", "sidecar_port", "trust", "links", "internal_addresses")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     NETWORK_FIELD_NUMBER: _ClassVar[int]
     TRUST_DOMAIN_FIELD_NUMBER: _ClassVar[int]
@@ -358,6 +358,7 @@ class PeerInfo(_message.Message):
     SIDECAR_PORT_FIELD_NUMBER: _ClassVar[int]
     TRUST_FIELD_NUMBER: _ClassVar[int]
     LINKS_FIELD_NUMBER: _ClassVar[int]
+    INTERNAL_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     cluster: str
     network: str
     trust_domain: str
@@ -373,7 +374,8 @@ class PeerInfo(_message.Message):
     sidecar_port: int
     trust: Trust
     links: int
-    def __init__(self, cluster: _Optional[str] = ..., network: _Optional[str] = ..., trust_domain: _Optional[str] = ..., lineage: _Optional[str] = ..., segment: _Optional[str] = ..., segment_domain: _Optional[str] = ..., addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ..., gateway_service_account: _Optional[str] = ..., gateway_namespace: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ..., version: _Optional[str] = ..., draining: _Optional[int] = ..., sidecar_port: _Optional[int] = ..., trust: _Optional[_Union[Trust, _Mapping]] = ..., links: _Optional[int] = ...) -> None: ...
+    internal_addresses: _containers.RepeatedCompositeFieldContainer[DataPlaneAddress]
+    def __init__(self, cluster: _Optional[str] = ..., network: _Optional[str] = ..., trust_domain: _Optional[str] = ..., lineage: _Optional[str] = ..., segment: _Optional[str] = ..., segment_domain: _Optional[str] = ..., addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ..., gateway_service_account: _Optional[str] = ..., gateway_namespace: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ..., version: _Optional[str] = ..., draining: _Optional[int] = ..., sidecar_port: _Optional[int] = ..., trust: _Optional[_Union[Trust, _Mapping]] = ..., links: _Optional[int] = ..., internal_addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ...) -> None: ...
 
 class Trust(_message.Message):
     __slots__ = ("roots", "issuer", "issuer_since", "lifetime", "behind", "listed", "signs", "standalone")
