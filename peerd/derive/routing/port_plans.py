@@ -186,10 +186,10 @@ class PortPlans:
         local, own = self._serving(ctx, service, key), self._names.accepted.main_ports.own_order(ctx, service)
         order = own | order_of_peer(name.ports) | own
         offers = self._offers(ctx, name, local, ordinary)
-        worst = max(BLOCKED - 1, min((to.rank for to in offers), default=BEST))
-        main = next(
-            (port for port in order if any(port in to.served for to in offers if to.rank <= worst)), 0
-        )
+        worst = max(BLOCKED - 1, min((to.rank for to in offers if to.served), default=BEST))
+        working = frozenset[int]().union(*(to.served for to in offers if to.rank <= worst))
+        if (main := next((port for port in order if port in working), None)) is None:
+            return PortPlan(0, differs=False, needed={}, uncounted=())
         if self._places is None:
             return plan_by_port(offers, main)
         is_steered = (policy := ctx.same(self._steering)) is not None and (policy.binds_us or local is None)
@@ -203,12 +203,9 @@ class PortPlans:
         decides = ordinary
         if decides is None and self._places and (own := local or self._names.own_service(ctx, name)):
             decides = own if self._exports.keeps_own_ports(ctx, own) else None
-        ports = frozenset(port.number for port in name.ports)
-        ports = frozenset(port.service_port for port in decides.service.ports) if decides else ports
-        named = (
-            frozenset(to.service_port for to in ordinary.service.ports if not to.target_port)
-            if ordinary
-            else None
+        ports = frozenset(dict(decides.protocols) if decides else (port.number for port in name.ports))
+        named = frozenset(
+            to.service_port for to in (ordinary.service.ports if ordinary else ()) if not to.target_port
         )
 
         def offer(
@@ -222,7 +219,7 @@ class PortPlans:
             is_direct = to is None or to.is_direct
             return plain._replace(
                 complete=plain.served & main if is_direct and ordinary is None else plain.served,
-                avoided=named if named and is_direct else frozenset(),
+                avoided=named if is_direct else frozenset(),
                 of_each_pod=main if is_direct else None,
                 places=self._places(ctx, name, to, pods),
             )

@@ -158,3 +158,11 @@ def test_a_canary_does_not_round_a_drained_peer_up():
     mesh = mesh_in(Mesh, app("east", 1), lambda to: app(to, int(to == "west"), int(to == "west")))
     drain(mesh, "west", 75)
     assert percent(mesh, ORDINARY) == {"east": 50, "west": 50}
+
+
+def test_peers_that_have_none_of_our_ports_yield_to_a_dead_one_that_has():
+    east = [*app("east", 0), *members("east", "old", 1, OLD, ready=False)]
+    mesh = mesh_in(Addon, east, lambda to: app(to, 1, ports=(NEW,)))
+    mesh.probed("west", FAILING)
+    change(mesh, "west", *app("west", 1))
+    assert percent(mesh, HOST) == {"west": 100}
