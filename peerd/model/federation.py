@@ -132,7 +132,7 @@ class FederatedService(Record, frozen=True):
     no_spreading: bool = False  # its owner has set `spread-requests=false`
     groups: PodGroups = NO_GROUPS  # among which the exporter's gateway can choose
     pods_unready: bool = False  # it has Pods, but none that is ready and that peers can call
-    # Only if some endpoints of `capacity` lack a port: the same by their ports, the main ones first.
+    # Only if some endpoints of `capacity` lack a port: the same by their ports.
     port_sets: tuple[PortSet, ...] = ()
 
     @property
@@ -140,14 +140,9 @@ class FederatedService(Record, frozen=True):
         return frozenset(port.number for port in self.ports)
 
     @property
-    def main_ports(self) -> frozenset[int]:
-        """The ports of the endpoints that count where one number must stand for all ports."""
-        return self.port_sets[0].ports if self.port_sets else self.declared_ports
-
-    @property
     def served_ports(self) -> frozenset[int]:
         """The ports, without those that all its ready endpoints lack."""
-        return self.main_ports.union(*(each.ports for each in self.port_sets))
+        return frozenset[int]().union(*(each.ports for each in self.port_sets)) or self.declared_ports
 
     @property
     def is_renewing(self) -> bool:
