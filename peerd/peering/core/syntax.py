@@ -65,6 +65,7 @@ _CLUSTER: dict[str, Form | None] = {
 _FORMS: dict[type[Record], dict[str, Form | None]] = {
     PeerInfo: {
         **_CLUSTER,
+        "internal_addresses": None,
         **dict.fromkeys(("lineage", "segment", "segment_domain", "capabilities", "version"), _TEXT),
     },
     Member: {
