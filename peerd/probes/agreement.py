@@ -15,6 +15,8 @@ from itertools import islice
 from peerd.limits import COMPARED_PATHS, hit
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, ProbeNote
+from peerd.probes.checks import Checks
+from peerd.probes.gateway_checks import GatewayChecks
 from peerd.probes.prober import Prober
 
 # All in seconds.
@@ -112,13 +114,19 @@ class ReplicaAgreement:
                 seen = seen_at[key, asked_at] = self._seen_at.get((key, asked_at), now)
                 checks = self._prober.results(link).checks_of(name)
                 if checks is not None and checks.health is Health.GOOD:
-                    if (checks.answered_at or 0.0) > max(seen, checks.since) + _MARGIN:
+                    has_answered = (checks.answered_at or 0.0) > max(seen, checks.since) + _MARGIN
+                    if has_answered and (key in self._answers or _is_no_luck(checks, seen)):
                         answers[key] = asked_at
                     elif key in self._answers:
                         answers[key] = self._answers[key]
                 if answers.get(key) != asked_at:
                     self._prober.check_soon(link, name)
         self._seen_at, self._answers = seen_at, answers
+
+
+def _is_no_luck(checks: Checks, since: float) -> bool:
+    """Return whether a good check counts. On a path that loses packets, some succeed by chance."""
+    return not isinstance(checks, GatewayChecks) or checks.loss.check_since(since)
 
 
 def _split(path: str) -> tuple[ObjectKey, str]:

@@ -118,6 +118,13 @@ class Loss:
             self._owed = _AFTER_TIMEOUT
         self.changed.set()
 
+    def check_since(self, since: float) -> bool:
+        """Return whether the path has been measured after that time. If not, measure at once."""
+        if self.is_measured and self._ends[-1] <= since and not self._owed:
+            self._owed = 1
+            self.changed.set()
+        return not self.is_undecided
+
     def note_return(self, now: float) -> None:
         """Measure at once if the path was cut, because it may be another one now."""
         if self.is_cut:

@@ -2,11 +2,15 @@
 
 from types import SimpleNamespace
 
+import pytest
+
 from peerd.limits import COMPARED_PATHS
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import ProbeNote
 from peerd.probes.agreement import ReplicaAgreement
+from peerd.probes.base import SynCount
 from peerd.probes.checks import Checks
+from peerd.probes.gateway_checks import GatewayChecks
 from peerd.probes.results import LinkResults
 from peerd.probes.services import Group, Kind, Target
 
@@ -63,6 +67,23 @@ def test_an_old_confirmation_does_not_hide_the_next_fault():
     assert one.hears(other, 16)
     one.probed("no answer", 20)
     assert not one.hears(other, 20)
+
+
+@pytest.mark.parametrize(("lost", "is_confirmed"), [(0, True), (4, False)])
+def test_a_gateway_is_confirmed_only_if_its_path_loses_no_packets_after_the_question(lost, is_confirmed):
+    replica, gateway = Replica("b"), GatewayChecks()
+    replica.links[WEST].checks_of = lambda _name: gateway
+    gateway.loss.is_measured = True
+    gateway.note_check("", 0)
+    gateway.loss.note(SynCount(8, 0, 0.01), 9)
+    question = {"a": ProbeNote({"ns/west 192.0.2.1:15008": 10.0}, {})}
+    replica.agreement.exchange(question, 10)
+    gateway.note_check("", 13)
+    assert not replica.agreement.exchange(question, 13).reached
+    assert gateway.loss.due(13) <= 13
+    gateway.loss.note(SynCount(8, lost, 0.01), 14)
+    gateway.note_check("", 14)
+    assert bool(replica.agreement.exchange(question, 14).reached) == is_confirmed
 
 
 def test_the_broken_services_of_one_peer_leave_room_for_another():
