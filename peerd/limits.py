@@ -162,13 +162,13 @@ RENEWED_NAMES = Limit("renewed_names", 20, "names/s",
     "Envoys reconnect in turns, and may keep dead connections until then.",
     "Each new connection costs two TLS handshakes. A gateway or Pod that stops does not wait.")
 STATUS_REWRITES = Limit("status_rewrites", 20, "Services/s",
-    "The statuses take turns.",
-    "The loss of a peer changes the status of every Service, just when moving their calls needs the CPU.")
+    "The statuses take turns, for at most two minutes.",
+    "A drain changes the status of every Service, and istiod, kube-proxy and DNS read each write.")
 FAULT_REWRITES = Limit("fault_rewrites", 5, "Services/s",
-    "The statuses take turns. Services without any path come first.",
+    "The statuses take turns. Those of Services whose calls fail end within 25 s.",
     "Applies above `prompt_statuses`, when a fault has lasted, or has been over, for two minutes.")
 SLOW_PROBES_S = Limit("slow_probes_seconds", 60, "s",
-    "Returns, reconnects and statuses go on, although a gateway still answers late.",
+    "Returns and reconnects go on, although a gateway still answers late.",
     "If they need more than 5 s of their budget, they wait while probes are slow, because CPU time is short.")
 PROMPT_STATUSES = Limit("prompt_statuses", 100, "Services",
     "The status of a Service follows only a fault that lasts for two minutes. The link shows it at once.",

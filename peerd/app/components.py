@@ -90,9 +90,7 @@ class Components:
         self.pipeline = Pipeline(self.world, self.store, self._committed, self._for_gateways, budget)
         self._hop = LocalHop(config, parts, self.pipeline.submit)
 
-        own_cluster = (
-            OwnCluster(config, parts, parts.kube, self.pipeline.submit, budget) if parts.kube else None
-        )
+        own_cluster = OwnCluster(config, parts, parts.kube, self.pipeline.submit) if parts.kube else None
         self.own_cluster = own_cluster
         publishing = None if own_cluster is None else own_cluster.publishing
         permit = AlwaysAllowed() if publishing is None else publishing.lease
@@ -135,7 +133,7 @@ class Components:
         )
         self.mirrors = self._build_mirrors(permit)
         if publishing is not None:
-            publishing.follow(self.federation.table, self.paths.facts)
+            publishing.follow(self.federation.table, self.paths.facts, self.paths.may_be_lossy)
             self.world.served_names.troubles = publishing.troubles
 
         self.identity = Identity(

@@ -20,7 +20,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import IstiodFlags
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.process import ProcessProblem
-from peerd.model.work_budget import WorkBudget
 from peerd.observe.problems import Problems
 from peerd.publish.generated_entries import GeneratedEntries
 from peerd.sources.istiod import IstiodWatch, explicit_flags
@@ -37,7 +36,6 @@ class OwnCluster:
         parts: Parts,
         kube: Kube,
         emit: Callable[[Sequence[Change]], None],
-        budget: WorkBudget,
     ) -> None:
         self._config = config
         self._kube = kube
@@ -48,9 +46,7 @@ class OwnCluster:
         self.flags: IstiodFlags | None = None
         """The flags of the istiod that runs beside peerd; None until they are known."""
         self._istiods = IstiodWatch(kube.server, config.revision, config.mode, self._set_flags)
-        self.publishing = Publishing(
-            config, kube.transport, clock=parts.clock, source=parts.random, budget=budget
-        )
+        self.publishing = Publishing(config, kube.transport, clock=parts.clock, source=parts.random)
         self.entries = GeneratedEntries(
             self.publishing.writer,
             self.publishing.lease,

@@ -110,6 +110,11 @@ class PeerPaths:
         """Return whether some gateway answers late, or peerd itself is short of CPU time."""
         return self._prober.is_any_slow()
 
+    def may_be_lossy(self, key: ObjectKey) -> bool:
+        """Return whether it is still open if a peer's gateway is dead, or its path loses packets."""
+        now = self._parts.clock.monotonic()
+        return any(checks.may_be_lossy(now) for checks in self._prober.results(key).gateway_checks())
+
     def quality(self, key: ObjectKey) -> PathQuality | None:
         """Return the round trip and the loss on the way to a peer's gateway, if they are known."""
         return self._prober.results(key).quality()

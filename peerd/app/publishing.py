@@ -31,7 +31,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.work_budget import WorkBudget
 from peerd.observe.debug import PublishingView
 from peerd.peering.peers import PeerTable
 from peerd.publish.conditions import problem
@@ -62,7 +61,6 @@ class Publishing:
         *,
         clock: Clock,
         source: random.Random,
-        budget: WorkBudget,
     ) -> None:
         self._config = config
         self._clock = clock
@@ -90,9 +88,9 @@ class Publishing:
         self._statuses = StatusPublisher(
             self.writer,
             clock=clock,
-            budget=budget,
             peer=self._peer_facts,
             path=self._path_facts,
+            may_be_lossy=lambda key: self._may_be_lossy(key),  # noqa: PLW0108 (`follow` replaces it)
             gateway=self._gateway_facts,
             settings=derivation_settings(config),
         )
@@ -105,16 +103,22 @@ class Publishing:
         """Problems of the cluster itself, not of an object that a user wrote."""
         self._table: PeerTable | None = None
         self._path: Callable[[ObjectKey], PathFacts] = lambda _key: PathFacts()
+        self._may_be_lossy: Callable[[ObjectKey], bool] = lambda _key: False
         self._new_problems: dict[tuple[str, Diagnostic], None] = {}
         self._settled = False
         self._changed = asyncio.Event()
 
     # -- changes from other parts ------------------------------------------------------------------------
 
-    def follow(self, table: PeerTable, path: Callable[[ObjectKey], PathFacts]) -> None:
+    def follow(
+        self,
+        table: PeerTable,
+        path: Callable[[ObjectKey], PathFacts],
+        may_be_lossy: Callable[[ObjectKey], bool],
+    ) -> None:
         """Call this once, before the first commit. *path* tells how a peer's endpoints are reached."""
         self._table = table
-        self._path = path
+        self._path, self._may_be_lossy = path, may_be_lossy
 
     async def has_ended(self, revision: str) -> bool:
         # The revision `default` can also mean a peerd that has no revision set.

@@ -72,6 +72,11 @@ class GatewayChecks(Checks):
         """Whether not even the far end's kernel answers, so that open connections hang too."""
         return self.failure == NO_ANSWER and self.loss.is_cut
 
+    def may_be_lossy(self, now: float) -> bool:
+        """Return whether it has just timed out, and may yet turn out only to lose packets."""
+        has_answered = self.answered_at is not None and now - self.answered_at < _EXCUSED_SECONDS
+        return self.failure == NO_ANSWER and has_answered and (self.loss.is_undecided or self.loss.is_losing)
+
     def is_slow(self, now: float, *, checks: int = _SLOW_IN_A_ROW) -> bool:
         """Return whether packets arrive, but so many *checks* in a row show that CPU time is short."""
         has_worked = self._has_answered(FORGIVEN_SECONDS, now)

@@ -1,12 +1,14 @@
 """Update the statuses of Gateways, GatewayClasses, Services and ServiceExports.
 
 The publisher stores the known state of each object. After a change, it marks the affected objects, and
-`flush` asks the writer to write their new statuses. The conditions in a status are computed in
-gateway_conditions.py and service_conditions.py.
+`flush` asks the writer to write their new statuses, or lets them wait in status_queue.py. The conditions in a
+status are computed in gateway_conditions.py and service_conditions.py.
 """
 
+from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from itertools import islice
+from math import inf
 from typing import Any, TypeVar
 
 import msgspec
@@ -15,9 +17,9 @@ from peerd.derive.imports.entrances import recorded_entrances
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.kube.objects import LiveObject, Ref
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_EXPORT
-from peerd.kube.turns import Turn, Turns, Urgency
+from peerd.kube.turns import Turn, Urgency
 from peerd.kube.writer import Writer
-from peerd.limits import PROMPT_STATUSES, STATUS_REWRITES, hit
+from peerd.limits import PROMPT_STATUSES
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
@@ -27,16 +29,16 @@ from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.troubles import Loss
-from peerd.model.work_budget import Work, WorkBudget
 from peerd.publish import gateway_conditions as gateways
 from peerd.publish.call_watch import CallWatch
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
-from peerd.publish.first_statuses import FirstStatuses
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
-from peerd.publish.peer_faults import LastingFaults, without_noise
+from peerd.publish.link_holds import LinkHolds
+from peerd.publish.probe_noise import without_noise
 from peerd.publish.service_conditions import SERVICE_TYPES, export_conditions, service_conditions
-from peerd.publish.steady_links import SteadyLinks
-from peerd.publish.steady_names import SteadyNames
+from peerd.publish.service_holds import ServiceHolds
+from peerd.publish.service_news import Status
+from peerd.publish.status_queue import Place, StatusQueue
 
 _T = TypeVar("_T")
 
@@ -51,6 +53,7 @@ PEERD_CONDITIONS = frozenset(
 # The status of a Gateway is more than a report: istiod, peers and a new peerd act on it.
 _OF_GATEWAY, _REPORT = Turn(topics=()), Turn(Urgency.REPORT, topics=())
 _GATEWAYS_AT_ONCE = 10  # the writer cannot write them faster, and thousands would stop peerd for a second
+_SERVICES_AT_ONCE = 100  # global ones; the others have no status to compute
 
 
 class StatusPublisher:
@@ -58,9 +61,9 @@ class StatusPublisher:
 
     Args:
         clock: its wall-clock time only dates the troubles of calls.
-        budget: paces the statuses of Services.
         peer: returns the connection behind an istio-remote Gateway; None if peerd does not dial it.
         path: returns the state of the path to the endpoints behind an istio-remote Gateway.
+        may_be_lossy: returns whether that path has timed out, and is still being measured.
         gateway: returns the state of a Gateway that peerd runs.
         settings: peerd's settings, such as the namespaces where Gateways have an effect.
     """
@@ -70,10 +73,10 @@ class StatusPublisher:
         writer: Writer,
         *,
         clock: Clock,
-        budget: WorkBudget,
         settings: Settings,
         peer: Callable[[ObjectKey], PeerFacts | None],
         path: Callable[[ObjectKey], PathFacts],
+        may_be_lossy: Callable[[ObjectKey], bool],
         gateway: Callable[[ObjectKey], GatewayFacts | None] = lambda _key: None,
     ) -> None:
         self._writer = writer
@@ -88,21 +91,16 @@ class StatusPublisher:
         self._controllers = frozenset({gateways.EAST_WEST_CONTROLLER, *remote})
         self._objects: dict[str, dict[ObjectKey, KubeObject]] = {kind: {} for kind in STATUS_KINDS}
         self.calls = CallWatch(settings.cluster_id, self._written)
-        self._names = SteadyNames()
-        self._service_names: dict[str, dict[str, None]] = {}  # the keys of names, by service
+        self._services: dict[str, str] = {}  # by the key of each name
         self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object
         self._with_peers: set[ObjectKey] = set()  # the Services that a peer serves too
         # The published state.
         self._started: float | None = None
-        self._changed: dict[tuple[str, ObjectKey], None] = {}
-        self._changed_gateways: dict[tuple[str, ObjectKey], None] = {}
-        self._outdated: Turns[ObjectKey] = Turns()  # Services whose status waits for the budget
-        self._budget, self._rewrites = budget, Work(STATUS_REWRITES)
-        self._first = FirstStatuses()
-        self._faults = LastingFaults(budget)
+        self._changed: OrderedDict[Place, None] = OrderedDict()
+        self._changed_gateways: dict[Place, None] = {}
         self._published: set[Ref] = set()
-        self._links = SteadyLinks(peer)
-        self._paths: dict[ObjectKey, gateways.Path] = {}
+        self._queue = StatusQueue()
+        self._holds, self._links = ServiceHolds(may_be_lossy), LinkHolds(peer)
 
     # -- what is known -----------------------------------------------------------------------------------
 
@@ -119,49 +117,48 @@ class StatusPublisher:
                 self._writer.observe(ref, _live_object(value))
             return
         self._objects[kind].pop(key, None)
-        self._first.forget(ref)
+        self._queue.remove(Place(kind, key))
+        self._holds.note_written(Place(kind, key))
         self._count(key)
         if kind == "Service":
-            self._faults.forget(key)
+            self._mark_export(key)
         if kind == "Gateway":
             self._links.forget(key)
-            self._paths.pop(key, None)
+            self._holds.note_path(str(key), None, self._clock.monotonic())
         if ref in self._published:
             self._published.discard(ref)
             self._writer.observe(ref, None)
             self._writer.ensure(ref, None)
 
     def update_names(self, changes: Iterable[tuple[str, FederatedName | None]]) -> None:
+        changed: dict[str, dict[str, FederatedName]] = {}  # all names of each Service
+
+        def names_of(service: str) -> dict[str, FederatedName]:
+            return changed.setdefault(service, dict(self._holds.names(service)))
+
         for key, derived in self.calls.update(changes, self._clock.time()):
-            previous = self._names.shown.get(key)
+            service = self._services.get(key)
+            previous = None if service is None else names_of(service)[key]
             name = without_noise(None if self._started is None else previous, derived)
-            if previous is not None:
-                _remove(self._service_names, previous.service, key)
-            if self._started is None:
-                self._names.put(key, name)
-            else:
-                self._names.update(key, name, self._clock.monotonic())
+            if service is not None and (name is None or name.service != service):
+                del self._services[key], changed[service][key]
             if name is not None:
-                self._service_names.setdefault(name.service, {})[key] = None
-            for service in dict.fromkeys(state.service for state in (previous, name) if state):
-                self._name_changed(service, is_visible=name != previous)
+                self._services[key], names_of(name.service)[key] = name.service, name
+        now = None if self._started is None else self._clock.monotonic()
+        for service, names in changed.items():
+            if names != self._holds.names(service):
+                self._mark_name(f"Service/{service}")
+            self._holds.note_names(service, names, now)
+            self._count(ObjectKey.parse(service))
 
     def _written(self, service: str) -> tuple[StatusCondition, ...]:
         value = self._objects["Service"].get(ObjectKey.parse(service))
         return () if value is None else _conditions(value)
 
-    def _name_changed(self, service: str, *, is_visible: bool) -> None:
-        key = ObjectKey.parse(service)
-        self._count(key)
-        if key in self._with_peers:
-            self._faults.note_change(key, self._clock.monotonic())
-        if is_visible:
-            self._mark_service(service)
-
     def _count(self, service: ObjectKey) -> None:
         """Keep `_with_peers` up to date for one Service."""
-        names = self._service_names.get(str(service), ()) if service in self._objects["Service"] else ()
-        has_peers = any(self._names.shown[key].others for key in names)
+        names = self._holds.names(str(service)) if service in self._objects["Service"] else {}
+        has_peers = any(name.others for name in names.values())
         (self._with_peers.add if has_peers else self._with_peers.discard)(service)
 
     @property
@@ -171,7 +168,7 @@ class StatusPublisher:
 
     def link_tells_move(self, service: str) -> bool:
         """Whether moved calls need no Event, because in a large mesh the link tells of a fault or drain."""
-        names = (self._names.shown[key] for key in self._service_names.get(service, ()))
+        names = self._holds.names(service).values()
         return self.is_large_mesh and all(
             loss is not Loss.PODS for name in names for _, loss in name.losses or ()
         )
@@ -210,75 +207,74 @@ class StatusPublisher:
     @property
     def pending(self) -> int:
         """An estimate of how many statuses still wait here, before they go to the writer."""
-        return max(len(self._first), len(self._outdated))
+        return max(self._holds.firsts, self._queue.late)
 
     def flush(self) -> bool:
-        """Pass the changed statuses to the writer. Return whether Gateways wait for the next call."""
+        """Pass the statuses that are due to the writer. Return whether changes wait for the next call."""
         if self._started is None:
             return False
         now = self._clock.monotonic()
         self.update_names(self.calls.scaled_down(self._clock.time()))
-        self._mark_due(now)
-        changed, self._changed = self._changed, {}
+        for place in self._queue.due(now):
+            self._mark(*place)
         for place in list(islice(self._changed_gateways, _GATEWAYS_AT_ONCE)):
-            changed[place] = self._changed_gateways.pop(place)
-        for kind, key in sorted(changed, key=lambda place: place[0] == "ServiceExport"):
-            value = self._objects[kind].get(key)
-            if value is None:
-                continue
-            status = self._status(value, now)
-            if self._waits_for_fault(value, status, now):
-                continue
-            ref = _ref(kind, key)
-            turn = _OF_GATEWAY if isinstance(value, Gateway | GatewayClass) else _REPORT
-            if ref not in self._published:
-                is_first = not any(each.type in PEERD_CONDITIONS for each in _conditions(value))
-                if is_first and status and turn is _REPORT and self._first.must_wait(ref, status, now):
-                    continue
-                self._first.forget(ref)
-                if is_first and status is None:
-                    continue
-                self._writer.observe(ref, _live_object(value))
-            if status is None:
-                self._published.discard(ref)
-                self._writer.ensure(ref, None, turn=turn)
-            else:
-                self._published.add(ref)
-                meta = {"name": key.name} | ({"namespace": key.namespace} if key.namespace else {})
-                self._writer.ensure(ref, {"metadata": meta, "status": status}, turn=turn)
-        return bool(self._changed_gateways)
+            del self._changed_gateways[place]
+            self._review(place, now)
+        room = _SERVICES_AT_ONCE
+        while self._changed and room:
+            place, _ = self._changed.popitem(last=False)
+            room -= bool(self._holds.names(str(place.key)))
+            self._review(place, now)
+        for place in self._queue.take(now):
+            value = self._objects[place.kind][place.key]
+            self._write(place, value, self._status(value, now), now)
+        return bool(self._changed_gateways or self._changed)
 
-    def _mark_due(self, now: float) -> None:
-        """Mark the objects whose status has waited long enough."""
-        for key in self._links.release(now):
-            self._mark("Gateway", key)
-        for name in self._names.release(now):
-            self._mark_service(name.service)
-        for ref in self._first.settled(now):
-            self._outdated.add(ObjectKey(ref.namespace, ref.name), ref.namespace)
-        self._take_outdated(now)
-        for key in self._faults.release(now):
-            self._mark("Service", key)
+    def _review(self, place: Place, now: float) -> None:
+        """Write the newest status of an object, or let it wait."""
+        value = self._objects[place.kind].get(place.key)
+        if value is None:
+            return
+        if isinstance(value, Gateway | GatewayClass):
+            self._queue.remove(place)  # a link's conditions wait one by one, in `_remote_status`
+            self._write(place, value, self._status(value, now), now)
+            return
+        status = self._status(value, now)
+        old, new = _own_conditions(value, status)
+        if old == new:
+            self._queue.remove(place)
+        elif (
+            place.kind == "ServiceExport" and Place("Service", place.key) in self._queue and _agree(old, new)
+        ):
+            self._queue.remove(place)  # it follows its Service
+            return
+        else:
+            due, pace = self._holds.due(place, old, new, now, is_large=self.is_large_mesh)
+            if due > now:
+                self._queue.hold(place, due)
+            if due > now or not self._queue.admits(place, pace, now):
+                return
+        self._write(place, value, status, now)
 
-    def _waits_for_fault(self, value: KubeObject, status: dict[str, Any] | None, now: float) -> bool:
-        """Return whether *status* must wait until a fault has lasted. A ServiceExport follows its Service."""
-        wanted = status["conditions"] if status else ()
-        if isinstance(value, ServiceExport) and value.key in self._faults:
-            reasons = {(old.type, old.reason) for old in _conditions(value)}
-            return reasons == {(new["type"], new["reason"]) for new in wanted}
-        if not isinstance(value, Service):
-            return False
-        if not self.is_large_mesh:
-            self._faults.forget(value.key)
-        elif self._faults.must_wait(value.key, _conditions(value), wanted, now):
-            hit(PROMPT_STATUSES)
-        return value.key in self._faults
-
-    def _take_outdated(self, now: float) -> None:
-        for _ in range(self._budget.take(self._rewrites, len(self._outdated), now)):
-            key = self._outdated.advance()
-            self._outdated.remove(key)
-            self._mark("Service", key)
+    def _write(self, place: Place, value: KubeObject, status: dict[str, Any] | None, now: float) -> None:
+        ref, key = _ref(*place), place.key
+        self._holds.note_written(place)
+        if place.kind == "Service":
+            self._mark_export(key)
+            if (until := self._holds.new_until(str(key))) > now:
+                self._queue.hold(place, until)
+        if ref not in self._published:
+            if status is None and not any(each.type in PEERD_CONDITIONS for each in _conditions(value)):
+                return
+            self._writer.observe(ref, _live_object(value))
+        turn = _OF_GATEWAY if isinstance(value, Gateway | GatewayClass) else _REPORT
+        if status is None:
+            self._published.discard(ref)
+            self._writer.ensure(ref, None, turn=turn)
+        else:
+            self._published.add(ref)
+            meta = {"name": key.name} | ({"namespace": key.namespace} if key.namespace else {})
+            self._writer.ensure(ref, {"metadata": meta, "status": status}, turn=turn)
 
     def _status(self, value: KubeObject, now: float) -> dict[str, Any] | None:
         if isinstance(value, Gateway):
@@ -292,67 +288,48 @@ class StatusPublisher:
         if isinstance(value, GatewayClass):
             shown = gateways.class_conditions(value, self._controllers)
         else:
-            shown = self._service(value)
+            shown = self._service(value, now)
         return {"conditions": conditions_tree(shown, value.metadata.generation)} if shown else None
 
-    def _service(self, value: KubeObject) -> tuple[Condition, ...]:
+    def _service(self, value: KubeObject, now: float) -> tuple[Condition, ...]:
         name = str(value.key)
-        keys = self._service_names.get(name, {})
-        names = [self.calls.with_moves_of_backends(self._names.shown[key]) for key in keys]
+        names = [self.calls.with_moves_of_backends(each) for each in self._holds.names(name).values()]
         if isinstance(value, ServiceExport):
             problems = self._diagnostics.get(f"ServiceExport/{name}", {}).values()
             return export_conditions(self._cluster, names, problems)
         external = isinstance(value, Service) and value.spec.type == "ExternalName"
         problems = self._diagnostics.get(f"Service/{name}", {}).values()
-        return service_conditions(
-            self._cluster,
-            names,
-            problems,
-            external=external,
-            is_new=any(self._names.is_new(key) for key in keys),
-        )
+        is_new = now < self._holds.new_until(name)
+        return service_conditions(self._cluster, names, problems, external=external, is_new=is_new)
 
     def _remote_status(self, gateway: Gateway, now: float) -> dict[str, Any]:
         key, peer, path = gateway.key, self._peer(gateway.key), self._path(gateway.key)
-        if self._paths.get(key) is not path.path:
-            self._paths[key] = path.path
-            self._note_flap(str(key), now)
+        self._holds.note_path(str(key), path.path, now)
         diagnostics = tuple(self._diagnostics.get(f"Gateway/{key}", {}).values())
         conditions = gateways.remote_conditions(
             gateway, peer, path, diagnostics, peering=self._settings.peering
         )
-        steady = (self._links.shown(gateway, condition, now) for condition in conditions)
-        present = [condition for condition in steady if condition is not None]
+        held = [self._links.shown(gateway, condition, now) for condition in conditions]
+        self._queue.hold(Place("Gateway", key), min((until for _, until in held), default=inf))
+        present = [condition for condition, _ in held if condition is not None]
         # Just after its start, peerd may write this status before it dials the peer. In that case, keep the
         # gateway addresses that the status already records, because other replicas still need them.
         record = recorded_entrances(gateway) if peer is None else peer.record
         return gateways.remote_status(gateway, present, with_istiod=self._with_istiod, record=record)
 
-    def _note_flap(self, link: str, now: float) -> None:
-        """Let no fault count as lasting while its link keeps changing, even if that moves no call."""
-        for service in self._faults:
-            names = (self._names.shown[key] for key in self._service_names.get(str(service), ()))
-            if any(to.peer == link for name in names for to in name.unusual):
-                self._faults.note_change(service, now)
-
     def _mark(self, kind: str, key: ObjectKey) -> None:
-        (self._changed_gateways if kind == "Gateway" else self._changed)[kind, key] = None
-        if kind == "Service" and key in self._objects["ServiceExport"]:
-            self._changed["ServiceExport", key] = None
+        (self._changed_gateways if kind == "Gateway" else self._changed)[Place(kind, key)] = None
+        if kind == "Service":
+            self._mark_export(key)
 
-    def _mark_service(self, service: str) -> None:
-        """One change of a peer may concern every Service. So only a first status is computed at once."""
-        key = ObjectKey.parse(service)
-        if _ref("Service", key) in self._published:
-            self._outdated.add(key, key.namespace)
-        else:
-            self._mark("Service", key)
+    def _mark_export(self, key: ObjectKey) -> None:
+        if key in self._objects["ServiceExport"]:
+            self._changed[place := Place("ServiceExport", key)] = None
+            self._changed.move_to_end(place)  # after its Service
 
     def _mark_name(self, name: str) -> None:
         kind, _, rest = name.partition("/")
-        if kind == "Service":
-            self._mark_service(rest)
-        elif kind in self._objects:
+        if kind in self._objects:
             self._mark(kind, ObjectKey.parse(rest))
 
 
@@ -370,6 +347,23 @@ def _is_remote(gateway: Gateway) -> bool:
 
 def _conditions(value: KubeObject) -> tuple[StatusCondition, ...]:
     return value.status.conditions if isinstance(value, _WithConditions) else ()
+
+
+def _own_conditions(value: KubeObject, status: dict[str, Any] | None) -> tuple[Status, Status]:
+    """Return peerd's conditions as the API server has them, and as *status* has them."""
+    new = {
+        one["type"]: Condition(one["type"], one["status"], one["reason"], one["message"])
+        for one in (status["conditions"] if status else ())
+    }
+    own = (one for one in _conditions(value) if one.type in PEERD_CONDITIONS or one.type in new)
+    return {one.type: Condition(one.type, one.status, one.reason, one.message) for one in own}, new
+
+
+def _agree(old: Status, new: Status) -> bool:
+    """Return whether two statuses differ only in their messages."""
+    return {(one.type, one.reason) for one in old.values()} == {
+        (one.type, one.reason) for one in new.values()
+    }
 
 
 def _live_object(value: KubeObject) -> LiveObject:

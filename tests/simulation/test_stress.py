@@ -81,6 +81,36 @@ async def test_slow_gateways_and_a_returning_peer_cause_little_work():
 
 
 @virtual
+async def test_a_waypoint_that_is_briefly_unready_causes_little_work():
+    """All Services of a cluster share one waypoint with two Pods."""
+
+    async def set_ready(cluster, pods):
+        mesh.world.set_waypoint(cluster, ready=pods)
+        await mesh.wait(30)
+
+    count = SERVICES * 2 // 3
+    shapes, clusters = [IN_PEERS] * count, tuple(IN_PEERS)
+    async with steady_mesh(shapes, waypoints=clusters, envoys_call=True, calm_seconds=count // 2) as mesh:
+        node, verdicts = BusyNode(mesh), Verdicts()
+        for cluster, pods in (("west", 1), ("east", 1), ("east", 0)):
+            for ready in (pods, 2):
+                work = await node.work_during(set_ready(cluster, ready))
+                verdicts.bound(f"{ready} ready in {cluster}", work, events=0, renewals=0, writes=5)
+
+        leave = await node.work_during(set_ready("west", 0))
+        assert not mesh.called("west")
+        back = await node.work_during(set_ready("west", 2))
+        assert len(mesh.called("west")) == count
+
+        mesh.fabric.blocked["west"] = "vanish"
+        move = await node.work_during(mesh.wait(30))
+        most = {"events": 1.1 * move.events, "renewals": 0, "writes": 5}
+        verdicts.bound("0 ready in west", leave, **most)
+        verdicts.bound("west's waypoint returns", back, **most)
+    assert not verdicts
+
+
+@virtual
 async def test_only_what_ends_failing_calls_is_urgent():
     """The first Services need west's Pods, and the others merely have room for them."""
     shapes = [IN_PEERS | {"west": 5}] * 10 + [IN_PEERS] * 110

@@ -16,7 +16,7 @@ from peerd.observe.page import verdicts
 from peerd.observe.page.verdicts import Paths, Verdict
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.peer_faults import STANDING_BY
+from peerd.publish.probe_noise import STANDING_BY
 
 _LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.INFO}
 _BACK = Verdict(Level.OK, "back", "it gets its usual calls again")

@@ -62,7 +62,11 @@ class SteadyMesh:
 
     def routed(self):
         """Count the Services by the reason of their condition `Routed`."""
-        return Counter(_reason(tree, "Routed") for tree in self.east.api.objects("Service").values())
+        return Counter(
+            _reason(tree, "Routed")
+            for key, tree in self.east.api.objects("Service").items()
+            if key[1] != "wp"
+        )
 
     def link(self, peer, condition="PeerDataPlaneProgrammed"):
         return _reason(self.east.api.objects("Gateway")["istio-system", gateway_key(peer).name], condition)

@@ -10,7 +10,6 @@ from peerd.derive.commit import Commit
 from peerd.model.config import ServeConfig
 from peerd.model.federation import FederatedName, Freshness, RemotePeer
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.work_budget import WorkBudget
 from peerd.peering.core.importer import ImportCounts
 from peerd.peering.core.session import PeerState, PeerStatus
 from peerd.peering.peers import PeerSnapshot
@@ -43,8 +42,8 @@ class Replica:
         config = ServeConfig(source="kube", state_dir="", cluster_id="east")
         self.state, self.freshness, self.error = PeerState.LIVE, Freshness.FRESH, ""
         clock = SimClock(asyncio.get_running_loop())
-        self.publishing = Publishing(config, transport, clock=clock, source=random, budget=WorkBudget())
-        self.publishing.follow(self, lambda _key: PathFacts(Path.PROBING))
+        self.publishing = Publishing(config, transport, clock=clock, source=random)
+        self.publishing.follow(self, lambda _key: PathFacts(Path.PROBING), lambda _key: False)
         self.publishing.committed(COMMIT)
         self._source = KubernetesSource(transport, system_namespace="istio-system", random=random)
         self._tasks = []

@@ -12,7 +12,6 @@ from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
-from peerd.model.work_budget import WorkBudget
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path, PathFacts, PeerFacts
 from peerd.publish.service_conditions import TIMED_BY_REASON
@@ -30,9 +29,9 @@ class StatusRig:
     def __init__(self, server=None, *, with_istiod=False):
         self.api = server or FakeObjects()
         self.clock = SteppedTime()
-        self.budget = WorkBudget()
         self.peers = {WEST: PeerFacts(PeerState.LIVE, synced=True, cluster="west")}
         self.path = PathFacts(Path.REACHED, "it answers")
+        self.may_be_lossy = False
         self.writer = Writer(
             KubeClient(self.api),
             clock=self.clock,
@@ -44,9 +43,9 @@ class StatusRig:
         self.statuses = StatusPublisher(
             self.writer,
             clock=self.clock,
-            budget=self.budget,
             peer=self.peers.get,
             path=lambda _key: self.path,
+            may_be_lossy=lambda _key: self.may_be_lossy,
             settings=Settings(cluster_id="east", mode=mode, trusted_gateway_namespaces=("ns",)),
         )
         self.api.changed = self.seen

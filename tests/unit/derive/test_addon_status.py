@@ -13,7 +13,7 @@ from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Probed, ProbedAddress
 from peerd.model.service_details import DETAILS
 from peerd.publish.service_conditions import FEDERATED, ROUTED, service_conditions
-from peerd.publish.steady_names import SteadyNames
+from peerd.publish.service_news import is_gap
 from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import UNSAFE
 from tests.support.rigs.addon import (
@@ -110,12 +110,14 @@ def test_scaling_leaves_the_status_of_an_unsteered_service_alone(flat):
 
 
 def test_a_short_gap_between_two_pods_is_not_shown():
-    mesh, steady = mesh_of(ours()), SteadyNames()
-    for ready in (1, 0):
-        scale(mesh, "east", ready)
-        steady.update("name", mesh.east.federation[f"shop/{ORDINARY}"], now=0)
-        assert steady.shown["name"].here
-    assert [name.here for name in steady.release(now=60)] == [False]
+    mesh = mesh_of(ours())
+    scale(mesh, "east", 1)
+    before = mesh.east.federation[f"shop/{ORDINARY}"]
+    scale(mesh, "east", 0)
+    after = mesh.east.federation[f"shop/{ORDINARY}"]
+    assert (before.here, after.here) == (True, False)
+    assert is_gap({"name": before}, {"name": after})
+    assert not is_gap({"name": after}, {"name": before})
 
 
 @pytest.mark.provokes("DistributionIgnored")
@@ -183,12 +185,12 @@ def test_a_backend_outside_the_cluster_does_not_count_as_dead():
 
 
 def test_a_short_gap_in_the_backends_is_not_shown():
-    mesh, steady = diverted(twin(), service("v1"), *pods("east"), twin=1), SteadyNames()
-    steady.put("name", before := mesh.east.federation[f"shop/{ORDINARY}"])
+    mesh = diverted(twin(), service("v1"), *pods("east"), twin=1)
+    before = mesh.east.federation[f"shop/{ORDINARY}"]
     mesh.east.apply(put_all(attached.route(attached.to(v1=1))))
-    steady.update("name", mesh.east.federation[f"shop/{ORDINARY}"], now=0)
-    assert steady.shown["name"] == before
-    assert [name.routes.idle_backends for name in steady.release(now=60)] == [True]
+    after = mesh.east.federation[f"shop/{ORDINARY}"]
+    assert after.routes.idle_backends
+    assert is_gap({"name": before}, {"name": after})
 
 
 def test_every_dead_backend_of_a_route_is_reported():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.publish.steady_names import SteadyNames
+from peerd.publish.service_news import is_gap
 from tests.support.builders import attached, kube_objects
 from tests.support.reported import Reported
 from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, ORDINARY, TWIN, mesh_of, ours, twin
@@ -56,12 +56,12 @@ def test_a_changed_weight_does_not_rewrite_the_status():
 
 
 def test_a_short_gap_in_a_peers_pods_of_a_backend_is_not_shown():
-    mesh, steady = routed_mesh(*route(twin=1)), SteadyNames()
-    steady.put("name", before := mesh.east.federation[f"shop/{ORDINARY}"])
+    mesh = routed_mesh(*route(twin=1))
+    before = mesh.east.federation[f"shop/{ORDINARY}"]
     change(mesh, "west", service("twin", BY_RULE, ports=(HTTP,)))
-    steady.update("name", mesh.east.federation[f"shop/{ORDINARY}"], now=0)
-    assert steady.shown["name"] == before
-    assert [name.routes.backends[0].clusters for name in steady.release(now=60)] == ["this cluster"]
+    after = mesh.east.federation[f"shop/{ORDINARY}"]
+    assert after.routes.backends[0].clusters == "this cluster"
+    assert is_gap({"name": before}, {"name": after})
 
 
 @pytest.mark.parametrize("stable", ["reviews", "twin"])

@@ -3,12 +3,11 @@
 import msgspec
 import pytest
 
-from peerd.limits import FIRST_STATUS_S, RETURNING_NAMES, STATUS_REWRITES
+from peerd.limits import FIRST_STATUS_S, STATUS_REWRITES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.routing import ClusterRoute, Effect, Reason, Route
-from peerd.model.work_budget import Work
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
@@ -256,6 +255,15 @@ async def test_scaling_to_zero_is_one_write_and_the_return_is_written_at_once(ri
     assert rig.web[REACHABLE] == "True, InMesh"
 
 
+async def test_pods_that_keep_failing_in_new_ways_are_shown_after_one_wait(rig):
+    await play(rig, NAME)
+    for cause in ["NotReady", "SelectorMatchesNothing"] * 6:
+        rig.statuses.update_names([(KEY, lacking(cause))])
+        await rig.work()
+        await rig.clock.advance(1)
+    assert rig.web[REACHABLE].startswith("False")
+
+
 async def test_the_fault_of_a_cluster_does_not_wait(rig):
     moved = with_west(Reason.UNREACHABLE, Effect.MOVED)
     await play(rig, with_west(None), (with_west(Reason.NO_ENDPOINTS), 1), (moved, 0))
@@ -278,29 +286,24 @@ async def test_a_restart_does_not_wait_again(rig):
     assert again.api.writes == []
 
 
-async def test_one_change_of_a_peer_rewrites_its_link_at_once_and_its_services_later_and_slowly(rig):
-    names = {
-        f"s{n}": FederatedName(f"shop/s{n}", f"s{n}.shop.mesh.internal", True, ("west",), 1)
-        for n in range(90)
-    }
+async def test_one_change_of_a_peer_rewrites_its_link_at_once_and_its_services_in_turns(rig):
+    names = {f"s{n}": msgspec.structs.replace(with_west(None), service=f"shop/s{n}") for n in range(200)}
     rig.gateway()
     for name in names:
         rig.service(name)
     rig.statuses.update_names(names.items())
-    await rig.start(30)
+    await rig.start(90)
     rig.api.requests.clear()
-    stale = (ClusterRoute("west", "ns/west", Route(Reason.STALE, 0)),)
+    drained = (ClusterRoute("west", "ns/west", Route(Reason.DRAINED, 0)),)
     rig.statuses.update_names(
-        (key, msgspec.structs.replace(name, unusual=stale)) for key, name in names.items()
+        (key, msgspec.structs.replace(name, unusual=drained, called=())) for key, name in names.items()
     )
     rig.peer(PeerState.STALE, synced=True, error="no answer")
-    rig.budget.spend(Work(RETURNING_NAMES), len(names), rig.clock.monotonic())  # their calls have just moved
-    await rig.work(4)
-    assert [write[1] for write in rig.api.writes] == ["gateways"]
     await rig.work(2)
-    assert len(rig.api.writes) == 1 + 2 * STATUS_REWRITES.value
-    await rig.work(3)
-    assert all("stale" in rig.messages("services", "shop", name)[FEDERATED] for name in names)
+    assert rig.api.writes[0][1] == "gateways"
+    assert len(rig.api.writes) == pytest.approx(1 + (5 + 2) * STATUS_REWRITES.value, abs=1)
+    await rig.work(4)
+    assert {rig.conditions("services", "shop", name)[ROUTED] for name in names} == {"True, Moved"}
 
 
 @pytest.mark.parametrize("per_second", [4, 50])

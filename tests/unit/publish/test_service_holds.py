@@ -86,18 +86,74 @@ async def test_the_last_path_shows_whether_it_is_dead_or_lossy():
         assert routed(rig, 1) == {shown: 1}
 
 
+async def test_a_last_path_that_times_out_is_written_once_it_is_known_to_be_dead_or_lossy():
+    for state, shown in ((Route(Reason.LOSSY, last=True), "False, Lossy"), (LAST_DEAD, "False, NoWay")):
+        rig = await started(1, here=False)
+        rig.may_be_lossy = True
+        route(rig, [0], LAST_DEAD, here=False)
+        await rig.work(5)
+        rig.may_be_lossy = False
+        route(rig, [0], state, here=False)
+        await rig.work(1)
+        assert (len(rig.api.writes), routed(rig, 1)) == (1, {shown: 1})
+
+
 async def test_a_lasting_fault_is_written_slowly_and_first_where_no_path_is_left():
     rig = await started(120)
     route(rig, range(110), DEAD)
     route(rig, range(110, 120), LAST_DEAD, here=False)
-    await rig.work(128)
-    assert routed(rig, 120) == {
-        "False, NoWay": 10,
-        "True, Moved": 2 * FAULT_REWRITES.value,
-        "True, AsUsual": 100,
-    }
-    await rig.work(30)
+    await rig.work(119)
+    assert not rig.api.writes
+    await rig.work(3)
+    shown = routed(rig, 120)
+    assert shown["False, NoWay"] == 10
+    assert shown["True, Moved"] == pytest.approx((5 + 2) * FAULT_REWRITES.value, abs=1)
+    await rig.work(20)
     assert routed(rig, 120) == {"False, NoWay": 10, "True, Moved": 110}
+
+
+async def set_path(rig, path, seconds):
+    rig.path = PathFacts(path)
+    rig.statuses.update_peer(WEST)
+    await rig.work(seconds)
+
+
+@pytest.mark.parametrize("count", [101, 250])
+async def test_the_wait_for_a_fault_and_its_end_counts_from_the_link_however_late_the_names_follow(count):
+    rig = await started(count, here=False)
+    rig.gateway()
+    await rig.work(30)
+    await set_path(rig, Path.UNREACHABLE, 40)
+    await set_path(rig, Path.WORKLOADS_UNREACHABLE, 40)
+    route(rig, range(count), LAST_DEAD, here=False)
+    await rig.work(39)
+    assert routed(rig, count) == {"True, AsUsual": count}
+    await rig.work(27)
+    assert routed(rig, count) == {"False, NoWay": count}
+    await set_path(rig, Path.REACHED, 80)
+    route(rig, range(count), WELL, here=False)
+    await rig.work(42)
+    assert routed(rig, count)["True, AsUsual"]
+
+
+async def test_failing_calls_show_after_two_minutes_although_their_names_keep_changing():
+    rig = await started(101, here=False)
+    for state in [LAST_DEAD, Route(Reason.LOSSY, last=True)] * 2 + [LAST_DEAD]:
+        route(rig, range(101), state, here=False)
+        await rig.work(29)
+    assert routed(rig, 101) == {"False, NoWay": 101}
+
+
+async def test_a_gap_between_pods_writes_nothing_while_a_fault_waits():
+    rig = await started(101)
+    route(rig, range(101), DEAD)
+    await rig.work(20)
+    name = rig.statuses._holds.names("shop/s0")["s0"]
+    unready = ReachProblem.NotReady("", "f", *ReachProblem.NotReady.placeholders)
+    for state in (replace(name, obstacles=(unready,)), name):
+        rig.statuses.update_names([("s0", state)])
+        await rig.work(5)
+    assert not rig.api.writes
 
 
 async def test_a_large_mesh_shows_a_peer_that_never_stops_flapping():
@@ -132,6 +188,17 @@ async def test_only_up_to_100_services_follow_a_waypoint_that_is_briefly_unready
     assert {rig.conditions("services", "shop", f"s{n}")[REACHABLE] for n in range(count)} == {
         "False, Waypoint"
     }
+
+
+@pytest.mark.parametrize(("without_pods", "writes"), [(100, 100), (PROMPT_STATUSES.value + 1, 0)])
+async def test_only_up_to_100_services_of_a_namespace_follow_pods_that_go_together(without_pods, writes):
+    """That is all that a peer tells of its waypoint."""
+    rig = await started(101)
+    route(rig, range(without_pods), Route(Reason.NO_ENDPOINTS, 0))
+    await rig.work(119)
+    assert len(rig.api.writes) == writes
+    await rig.work(20)
+    assert routed(rig, without_pods) == {"True, Moved": without_pods}
 
 
 async def test_a_problem_of_the_service_itself_does_not_wait_for_the_fault():

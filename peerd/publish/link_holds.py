@@ -1,6 +1,7 @@
-"""Keeps the conditions of a link still while peerd starts, while its error changes, and while it flaps."""
+"""Says until when a condition of a link waits: while peerd starts, its error changes, or it flaps."""
 
 from collections.abc import Callable
+from math import inf
 
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
@@ -24,7 +25,7 @@ _UNSTABLE = frozenset(
 )
 
 
-class SteadyLinks:
+class LinkHolds:
     """Decides when a changed condition is shown. *peer* returns a link's connection. Times are monotonic."""
 
     def __init__(self, peer: Callable[[ObjectKey], PeerFacts | None]) -> None:
@@ -32,49 +33,40 @@ class SteadyLinks:
         self.started = 0.0
         self._conditions: dict[tuple[ObjectKey, str], tuple[Condition, float]] = {}  # and when each was set
         self._relapsed: set[ObjectKey] = set()
-        self._recheck: dict[ObjectKey, float] = {}
 
     def forget(self, key: ObjectKey) -> None:
         self._conditions = {place: last for place, last in self._conditions.items() if place[0] != key}
         self._relapsed.discard(key)
 
-    def release(self, now: float) -> list[ObjectKey]:
-        """Return the links whose status must be computed again."""
-        due = [key for key, time in self._recheck.items() if time <= now]
-        for key in due:
-            del self._recheck[key]
-        return due
-
-    def shown(self, gateway: Gateway, condition: Condition, now: float) -> Condition | None:
-        """Return the condition to publish.
+    def shown(self, gateway: Gateway, condition: Condition, now: float) -> tuple[Condition | None, float]:
+        """Return the condition to publish, and when to ask again.
 
         That is the old one if *condition* is premature, if only the message has changed, or if it flaps.
-        Return None if the Gateway should not get this condition yet.
+        It is None if the Gateway should not get this condition yet.
         """
         key = gateway.key
         live = next((each for each in gateway.status.conditions if each.type == condition.type), None)
         # After a restart, Stale only means that peerd has not dialled yet. So do not publish Stale at that
         # time, even if the Gateway has no older condition of this type.
         if (live is not None or condition.reason == "Stale") and self._is_premature(key, condition, now):
-            self._recheck_at(key, now + 1.0)
-            return None if live is None else Condition(live.type, live.status, live.reason, live.message)
+            kept = None if live is None else Condition(live.type, live.status, live.reason, live.message)
+            return kept, now + 1.0
         previous, since = self._conditions.get((key, condition.type), (None, now))
         if previous == condition:
-            return condition
+            return condition, inf
         has_relapsed = condition.type == DATA_PLANE and self._has_relapsed(key, previous, condition)
         if (
             previous is not None
             and ((previous.status, previous.reason) == (condition.status, condition.reason) or has_relapsed)
             and now - since < _MESSAGE_SECONDS
         ):
-            self._recheck_at(key, since + _MESSAGE_SECONDS)
-            return previous
+            return previous, since + _MESSAGE_SECONDS
         # Backdate the first condition of each type, so that its message can be replaced without waiting.
         self._conditions[key, condition.type] = (
             condition,
             now if previous is not None else now - _MESSAGE_SECONDS,
         )
-        return condition
+        return condition, inf
 
     def _has_relapsed(self, key: ObjectKey, shown: Condition | None, new: Condition) -> bool:
         """Return whether a link shows that its probes have failed again, and is still not stable."""
@@ -85,9 +77,6 @@ class SteadyLinks:
         if new.status == "False" and new.reason != shown.reason:
             self._relapsed.add(key)
         return was_known and shown.status == "False"
-
-    def _recheck_at(self, key: ObjectKey, time: float) -> None:
-        self._recheck[key] = min(self._recheck.get(key, time), time)
 
     def _is_premature(self, key: ObjectKey, condition: Condition, now: float) -> bool:
         """Return whether *condition* only says that this process has no result yet.
