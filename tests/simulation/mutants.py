@@ -8,7 +8,7 @@ import ast
 import hashlib
 import importlib.util
 import sys
-from collections import Counter
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 from functools import cache
 from importlib.abc import Loader, MetaPathFinder
@@ -21,6 +21,8 @@ AREAS = {
     "routing": ("derive/routing/*.py",),
     "shares": ("derive/subsets/*.py", "derive/local_weights/*.py"),
     "mirrors": ("derive/mirrors/*.py",),
+    "policy": ("derive/policy/*.py",),
+    "probes": ("probes/*.py",),
     PROTOCOLS: (
         "xds/core/*.py", "peering/*.py", "peering/core/steady.py", "xds/withholding.py", "xds/window.py",
     ),
@@ -91,14 +93,14 @@ def install(mutant):
 
 
 def watch(mutants, reached):
-    """Make later imports call `reached(mutant)` whenever a mutant would change the value of its expression.
+    """Make later imports call `reached(index)` whenever that mutant would change its expression's value.
 
     The modules behave as usual. A test that never causes this call cannot notice the mutant.
     """
 
     def noted(index, value, wrong):
         if bool(value) is not wrong if isinstance(wrong, bool) else value is not wrong:
-            reached(mutants[index])
+            reached(index)
         return value
 
     def with_call(mutant, node, place):
@@ -125,14 +127,15 @@ def _load_changed(mutants, change, **names):
 
 class _Replacer(ast.NodeTransformer):
     def __init__(self, places, change):
-        self._places = places
+        self._places = defaultdict(list)
+        for mutant, place in places:
+            self._places[place.node].append((mutant, place))
         self._change = change
 
     def visit(self, node):
         changed = self.generic_visit(node)
-        for mutant, place in self._places:
-            if place.node is node:
-                changed = ast.copy_location(self._change(mutant, changed, place), node)
+        for mutant, place in self._places.get(node, ()):
+            changed = ast.copy_location(self._change(mutant, changed, place), node)
         return changed
 
 
@@ -155,7 +158,7 @@ class _Place:
 
     def __init__(self, kind, what, node, value):
         self.kind = kind
-        self.what = " ".join(what.split())[:100]
+        self.what = " ".join(what.split())[:160]
         self.node = node
         self.value = value
 

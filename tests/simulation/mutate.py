@@ -1,8 +1,11 @@
 """Test the tests: `make mutate AREA=routing SLICE=1/4` runs them against generated errors (mutants.py).
 
-Each mutant runs in its own process, until the first failure. Unit tests and the judge of routing judge the
-rules of routing, mirrors and waypoints (rule_tests.py). The simulation judges the protocols, where a mutant
-counts as killed if a *named* guarantee was broken (validators.py). An unchanged peerd must pass first.
+It first lists all conditions of the rules that no test or judge reaches: the expression never takes the
+value that its mutant changes, so nothing can notice the error. Then it tries a sample of the mutants.
+
+Each mutant runs in its own process, until the first failure. Unit tests and the judges judge the rules
+(rule_tests.py). The simulation judges the protocols, where a mutant counts as killed if a *named* guarantee
+was broken (validators.py). An unchanged peerd must pass first.
 
 The mutants with the lowest fingerprints are drawn, so renames do not change the draw. `build/mutation.jsonl`
 keeps the results, and the next call tries only the new mutants and the unexplained survivors.
@@ -14,10 +17,12 @@ import os
 import signal
 import subprocess
 import sys
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from tests.simulation import mutants, rule_tests
-from tests.simulation.mutants import AREAS, PROTOCOLS
+from tests.simulation.mutants import AREAS, PROTOCOLS, Mutant
 
 DRAWN = dict.fromkeys(AREAS, 20) | {PROTOCOLS: 120}
 MOST_SEEDS = 200
@@ -38,13 +43,19 @@ def main(arguments=None):
         print(json.dumps(_one(chosen.one, chosen.seeds)))
         return 0
     index, _, count = chosen.slice.partition("/")
-    drawn = draw(chosen.area or AREAS)[int(index) - 1 :: int(count)]
+    areas = chosen.area or list(AREAS)
+    rules = [each for each in mutants.population() if each.area in areas and each.area != PROTOCOLS]
+    reaching = rule_tests.reaching_tests(rules)
+    for line in list_unreached(reaching):
+        print(line, flush=True)
+    drawn = draw(areas)[int(index) - 1 :: int(count)]
     reasons = json.loads(KNOWN_SURVIVORS.read_text())
     RESULTS.parent.mkdir(exist_ok=True)
     rows = list(map(json.loads, RESULTS.read_text().splitlines() if RESULTS.exists() else []))
     killed = {row["fingerprint"] for row in rows if row.get("killer")}
     settled = killed | {row.get("fingerprint") for row in rows} & reasons.keys()
-    for mutant, killer in _judge([each for each in drawn if each.fingerprint not in settled], chosen.seeds):
+    waiting = [each for each in drawn if each.fingerprint not in settled]
+    for mutant, killer in _judge(waiting, reaching, chosen.seeds):
         with RESULTS.open("a") as file:
             row = {"fingerprint": mutant.fingerprint, "name": mutant.name, "killer": killer}
             file.write(json.dumps(row) + "\n")
@@ -58,6 +69,16 @@ def main(arguments=None):
     return 0
 
 
+def list_unreached(reaching: Mapping[Mutant, Sequence[str]]) -> Iterator[str]:
+    """Yield a line for each condition without a test that reaches it, and then the counts of each area."""
+    unreached = [mutant for mutant, tests in reaching.items() if not tests]
+    for mutant in sorted(unreached, key=lambda each: (each.area, each.path, each.line)):
+        yield f"NOT REACHED {mutant.name}"
+    counts = Counter(mutant.area for mutant in unreached)
+    for area, total in Counter(mutant.area for mutant in reaching).items():
+        yield f"{area}: no test or judge reaches {counts[area]} of {total} conditions"
+
+
 def draw(areas):
     """Return the mutants to try in *areas*."""
     ordered = sorted(mutants.population(), key=lambda each: each.fingerprint)
@@ -66,9 +87,9 @@ def draw(areas):
     ]
 
 
-def _judge(waiting, seeds):
+def _judge(waiting, reaching, seeds):
     """Yield each mutant with the test or guarantee that killed it, or with "" if it survived."""
-    yield from rule_tests.judge([each for each in waiting if each.area != PROTOCOLS])
+    yield from rule_tests.judge([each for each in waiting if each.area != PROTOCOLS], reaching)
     simulated = [each for each in waiting if each.area == PROTOCOLS]
     if simulated and (failure := _run(_WHOLE, 0)["guarantee"]):
         sys.exit(f"the unchanged peerd breaks a guarantee, so no mutant can be judged: {failure}")

@@ -1,7 +1,7 @@
-"""Judges mutants of routing, mirrors and waypoints by the unit tests of derivation and the judge of routing.
+"""Judges mutants of the rules by the unit tests and by the judges that need no other program.
 
-One run of the unchanged peerd notes in which tests each mutant would change a value. A mutant then gets only
-those tests, the fastest first, until one fails.
+One run of the unchanged peerd notes in which tests each mutant would change a value: these tests *reach* it.
+A mutant then gets only those tests, the fastest first, until one fails.
 """
 
 import io
@@ -9,6 +9,7 @@ import multiprocessing
 import signal
 import sys
 from collections import defaultdict
+from collections.abc import Sequence
 from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import redirect_stdout
@@ -16,19 +17,36 @@ from contextlib import redirect_stdout
 import pytest
 
 from tests.simulation import mutants
+from tests.simulation.mutants import Mutant
 
-TESTS = ("tests/unit/derive", "tests/conformance/addon/test_shares.py")
+_JUDGES = (
+    "addon", "denials", "golden/test_derive.py", "no_harm", "scenarios", "side_effects",
+    "standalone/test_routed.py",
+)  # fmt: skip
+_OF_DERIVATION = ("tests/unit/derive", "tests/unit/explain", *(f"tests/conformance/{to}" for to in _JUDGES))
+_OF_PROBES = ("tests/unit/probes",)
 _OPTIONS = ("-x", "-m", "not hypothesis", "-p", "no:cacheprovider", f"--rootdir={mutants.ROOT}")
 _SECONDS_A_TEST = 60  # seconds of processor time, after which a mutant counts as hanging
 
 
-def judge(waiting):
-    """Yield each mutant with the first test that fails for it, or with "" if none does."""
-    if not waiting:
-        return
-    failure, reaching = _in_new_process(_find_reaching_tests, waiting)
+def tests_of(area: str) -> tuple[str, ...]:
+    """Return the files and folders whose tests judge an area."""
+    return _OF_PROBES if area == "probes" else _OF_DERIVATION
+
+
+def reaching_tests(watched: Sequence[Mutant]) -> dict[Mutant, list[str]]:
+    """Return the tests that reach each mutant, fastest first. Exit if the unchanged peerd fails one."""
+    if not watched:
+        return {}
+    paths = list(dict.fromkeys(path for mutant in watched for path in tests_of(mutant.area)))
+    failure, reaching = _in_new_process(watch_tests, watched, paths)
     if failure:
         sys.exit(f"the unchanged peerd fails {failure}, so no mutant can be judged")
+    return reaching
+
+
+def judge(waiting, reaching):
+    """Yield each mutant with the first of its *reaching* tests that fails for it, or with "" if none does."""
     for mutant in waiting:
         tests = reaching[mutant]
         try:
@@ -43,15 +61,16 @@ def _in_new_process(function, *arguments):
         return pool.submit(function, *arguments).result()
 
 
-def _find_reaching_tests(waiting):
-    """Return the unchanged peerd's first failure, and the tests that reach each mutant, fastest first."""
-    run, reaching = _Run(), defaultdict(set)
-    mutants.watch(waiting, lambda mutant: reaching[mutant].add(run.current))
-    run.start(TESTS)
+def watch_tests(watched: Sequence[Mutant], paths: Sequence[str]) -> tuple[str, dict[Mutant, list[str]]]:
+    """Run the tests in *paths*. Return the first failure, and the tests that reach each mutant."""
+    run, reaching = _Run(), [set[str]() for _ in watched]
+    mutants.watch(watched, lambda index: reaching[index].add(run.current))
+    run.start(paths)
     fastest = sorted(run.seconds, key=run.seconds.get)
     # What is computed during an import can affect any test.
     return run.failure, {
-        mutant: [test for test in fastest if {test, ""} & reaching[mutant]] for mutant in waiting
+        mutant: fastest if "" in tests else [test for test in fastest if test in tests]
+        for mutant, tests in zip(watched, reaching, strict=True)
     }
 
 
