@@ -206,7 +206,7 @@ simulate-many: $(STAMP)  ## simulate 1,000 new seeds; fail if a fault or a trans
 shrink: $(STAMP)  ## make a failing history shorter: SEED=n
 	$(BIN)/python -m tests.simulation.shrink $(SEED)
 
-mutate: $(STAMP)  ## insert 200 bugs, one at a time, and report which ones the tests miss: AREA=routing|shares|mirrors|waypoints|protocols SLICE=i/n
+mutate: $(STAMP)  ## list the conditions that no test reaches, and the inserted bugs that the tests miss: AREA=routing|shares|mirrors|waypoints|policy|probes|protocols SLICE=i/n
 	$(BIN)/python -m tests.simulation.mutate --slice $(SLICE) --area $(AREA)
 
 proto: $(STAMP)  ## generate peerd/api from api/*.proto

@@ -108,7 +108,8 @@ class _Run:
 
     def pytest_runtest_logstart(self, nodeid):
         self.current = nodeid
-        signal.setitimer(signal.ITIMER_PROF, _SECONDS_A_TEST)  # the signal ends the process
+        if self._only is not None:
+            signal.setitimer(signal.ITIMER_PROF, _SECONDS_A_TEST)  # the signal ends the process
 
     def pytest_runtest_logreport(self, report):
         self.seconds[report.nodeid] += report.duration
