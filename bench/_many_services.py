@@ -132,6 +132,10 @@ class Release:
             retry=(OSError,),
         )
 
+    def grants(self) -> int:
+        """Return for how many Services the waypoints of both peers may pass ours."""
+        return len(re.findall(rf"\n{PAST_WAYPOINT}\S+ \w+,", (self.folder / RULES).read_text()))
+
     async def until_served(self, caller: TlsMaterial, service: int, headers: dict[str, str]) -> None:
         await until(
             lambda: hand_made.connect(self.hbone, caller, authority_of(service), headers=headers),

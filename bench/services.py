@@ -21,6 +21,7 @@ from pathlib import Path
 from bench._addon_waypoints import linked_clusters
 from bench._many_services import (
     AS_WAYPOINT,
+    PATIENCE,
     Release,
     Services,
     add_replicas,
@@ -32,6 +33,7 @@ from bench._needs import enter_own_network, need_envoy, other_checkout
 from bench._peerd import exact_cpu_seconds, make_cas
 from bench.figures import Figures
 from tests.support.fakes import hand_made
+from tests.support.waiting import until
 
 FEW, MANY, MOST = 200, 2_000, 5_000
 ARRIVALS, CALLED_SHARE = 40, 10
@@ -65,7 +67,8 @@ class Bench:
         """Add Services until there are *size*, and call a tenth of them as a ztunnel and as a waypoint."""
         services = self._services
         await services.add(*await services.prepare(size - len(services.numbers)))
-        await self._call(services.numbers[-1], AS_WAYPOINT)
+        for each in self._releases.values():
+            await until(each.grants, size.__eq__, what="grants", seconds=PATIENCE, pause=2, retry=(OSError,))
         called, self._called = services.numbers[self._called :: CALLED_SHARE], size
         for first in range(0, len(called), 10):
             some = product(called[first : first + 10], ({}, AS_WAYPOINT))

@@ -91,7 +91,7 @@ def encode_rules(
     if egress is not None:
         rules |= _egress_rules(egress)
     rules |= {f"part/{name}": version for name, version in sorted((parts or {}).items())}
-    return _encode_table(RULES, rules)[0]
+    return _encode_table(RULES, _lines(rules))[0]
 
 
 class WaypointRuleParts:
@@ -99,52 +99,54 @@ class WaypointRuleParts:
 
     def __init__(self) -> None:
         self.versions: dict[str, str] = {}  # of the parts that have rules, by the names of their tables
-        self._clusters: dict[str, dict[str, GatewayCluster]] = {}  # by table and name
+        self._lines: dict[str, dict[str, list[str]]] = {}  # by table and the cluster's name
 
     def changes(self, clusters: Iterable[tuple[str, GatewayCluster | None]]) -> Iterator[ResourceChange]:
         """Receive changed Envoy clusters past waypoints, and yield the tables and listeners that change."""
         touched: set[str] = set()
         for name, cluster in clusters:
             touched.add(table := f"{RULES}-{crc32(name.encode()) % _PARTS}")
-            self._clusters.setdefault(table, {}).pop(name, None)
+            self._lines.setdefault(table, {}).pop(name, None)
             if cluster is not None:
-                self._clusters[table][name] = cluster
+                self._lines[table][name] = _lines(_waypoint_rules(cluster))
         for table in sorted(touched):
-            members = (cluster for _, cluster in sorted(self._clusters[table].items()))
-            if rules := _waypoint_rules(members):
+            if lines := sorted({line for each in self._lines[table].values() for line in each}):
                 if table not in self.versions:
                     yield ResourceChange(LISTENER, table, _encode_asking_listener(table))
-                part, self.versions[table] = _encode_table(table, rules)
+                part, self.versions[table] = _encode_table(table, lines)
                 yield ResourceChange(ROUTE, table, part)
             elif self.versions.pop(table, None):
                 yield from (ResourceChange(type_url, table, None) for type_url in (LISTENER, ROUTE))
 
 
-def _waypoint_rules(clusters: Iterable[GatewayCluster]) -> dict[str, str]:
+def _waypoint_rules(cluster: GatewayCluster) -> dict[str, str]:
     rules: dict[str, str] = {}
-    for cluster in clusters:
-        issuers = ",".join((cluster.audience or Audience()).issuers)
-        rules |= {f"{cluster.authority}/{identity}": issuers for identity in cluster.waypoints if issuers}
-        rules |= {f"hop/{identity}/{issuer}": "" for identity, issuer in cluster.hops}
-        if same := ",".join(cluster.same_policies):
-            rules |= {f"same/{cluster.authority}/{identity}": same for identity in cluster.waypoints}
-        if cluster.subset_way:
-            rules[f"subsets/{cluster.authority}"] = cluster.subset_way
-        if cluster.has_no_policy:
-            rules[f"no-policy/{cluster.authority}"] = ""
-        for caller in cluster.refused:
-            key = f"{cluster.authority}/{caller.identity}"
-            if caller.is_foreign:
-                rules[f"foreign/{key}"] = rules[f"foreign/{key}/{caller.issuer}"] = ""
-            else:
-                rules.setdefault(key, "")
-                rules[f"{'hides' if caller.hides_callers else 'circle'}/{key}/{caller.issuer}"] = ""
+    issuers = ",".join((cluster.audience or Audience()).issuers)
+    rules |= {f"{cluster.authority}/{identity}": issuers for identity in cluster.waypoints if issuers}
+    rules |= {f"hop/{identity}/{issuer}": "" for identity, issuer in cluster.hops}
+    if same := ",".join(cluster.same_policies):
+        rules |= {f"same/{cluster.authority}/{identity}": same for identity in cluster.waypoints}
+    if cluster.subset_way:
+        rules[f"subsets/{cluster.authority}"] = cluster.subset_way
+    if cluster.has_no_policy:
+        rules[f"no-policy/{cluster.authority}"] = ""
+    for caller in cluster.refused:
+        key = f"{cluster.authority}/{caller.identity}"
+        if caller.is_foreign:
+            rules[f"foreign/{key}"] = rules[f"foreign/{key}/{caller.issuer}"] = ""
+        else:
+            rules.setdefault(key, "")
+            rules[f"{'hides' if caller.hides_callers else 'circle'}/{key}/{caller.issuer}"] = ""
     return rules
 
 
-def _encode_table(name: str, rules: Mapping[str, str]) -> tuple[Resource, str]:
-    """Return the route table whose script writes *rules*, and their version."""
-    text = "".join(f"{quote(key, '/:')} {quote(value, ',')}\n" for key, value in rules.items())
+def _lines(rules: Mapping[str, str]) -> list[str]:
+    return [f"{quote(key, '/:')} {quote(value, ',')}\n" for key, value in rules.items()]
+
+
+def _encode_table(name: str, lines: Iterable[str]) -> tuple[Resource, str]:
+    """Return the route table whose script writes these *lines*, and their version."""
+    text = "".join(lines)
     version = version_of(text.encode())
     route = refusal(RULES, 404, pb.RouteMatch(prefix="/"))
     add_script(route, script("write_rules", RULES_FILE=RULES, TABLE=name, RULES=text, VERSION=version))

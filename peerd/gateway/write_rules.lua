@@ -72,7 +72,14 @@ local function join()
   return true
 end
 
+-- Workers run this later than the main thread, and would bring old rules back for a moment. Only Linux tells.
+local function is_worker()
+  local thread = read("/proc/thread-self/stat"):match("^%d+")
+  return thread and thread ~= read("/proc/self/stat"):match("^%d+")
+end
+
 local ok, problem = pcall(function()
+  if is_worker() then return end
   if read(file_of(TABLE)) ~= VERSION then write(file_of(TABLE), VERSION, "\n", RULES) end
   while join() do end -- another thread may have saved a newer table meanwhile
 end)
