@@ -17,7 +17,7 @@ from peerd.model.federation import FederatedService, GatewayHistory, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, PEER_INFO, DecodeError
-from peerd.peering.core.imports import HeldPeer
+from peerd.peering.core.imports import HeldPeer, ImportedResource
 from peerd.peering.core.resources import PEER_INFO_NAME, peer_info_payload, service_payload
 from peerd.peering.core.storage import Origin, StoredPeer, StoredResource
 from peerd.xds.core.address import address_payload
@@ -106,6 +106,7 @@ class _Packed(Record, frozen=True):
     count: int
     size: int
     data: bytes = b""
+    sources: Mapping[int, Mapping[str, ImportedResource]] = {}  # of `data`, by type and name
 
 
 class Planner:
@@ -160,11 +161,12 @@ class Planner:
         packed = self._packed.get(key)
         if packed is not None and packed.size * count // packed.count > 2 * room:
             # Do not encode a peer again and again that is far too large.
-            self._packed[key] = msgspec.structs.replace(packed, data=b"")
+            self._packed[key] = msgspec.structs.replace(packed, data=b"", sources={})
             return None
         if packed is None or packed.edition != peer.edition or not packed.data:
-            data = yield from _pack(peer)
-            packed = _Packed(peer.edition, count or 1, len(data), data if len(data) <= room else b"")
+            packed = yield from _pack(peer, packed)
+            if packed.size > room:
+                packed = msgspec.structs.replace(packed, data=b"", sources={})
             self._packed[key] = packed
         if not packed.data:
             return None
@@ -200,24 +202,34 @@ def _differs(peer: HeldPeer, old: Entry, new: Entry) -> bool:
     return new != old
 
 
-def _pack(peer: HeldPeer) -> Generator[None, None, bytes]:
+def _pack(peer: HeldPeer, last: _Packed | None) -> Generator[None, None, _Packed]:
+    """Encode only what has changed since the *last* time, and take the rest from its data."""
     assert peer.info is not None  # noqa: S101 (whole imports have one)
     # Copy now, because the imports may change between two steps.
-    held = [{**peer.imports.of_type(type_url)} for type_url in (FEDERATED_SERVICE, ADDRESS)]
+    held = {_TYPES.index(each): {**peer.imports.of_type(each)} for each in (FEDERATED_SERVICE, ADDRESS)}
     resources = [(_TYPES.index(PEER_INFO), PEER_INFO_NAME, peer_info_payload(peer.info))]
-    for by_name in held:
+    count, unchanged = len(peer.imports), dict[tuple[int, str], bytes]()
+    if last is not None and last.data:
+        for kind, name, payload in _RESOURCES.decode(zlib.decompress(last.data)):
+            if kind in held and held[kind].get(name) is last.sources[kind][name]:
+                unchanged[kind, name] = payload
+    for kind, by_name in held.items():
         for name in sorted(by_name):
             record = by_name[name].record
-            if isinstance(record, FederatedService):
+            if (kind, name) in unchanged:
+                resources.append((kind, name, unchanged[kind, name]))
+            elif isinstance(record, FederatedService):
                 # No call needs the digests. They cannot be compressed, and each policy would cause a write.
-                payload = service_payload(msgspec.structs.replace(record, policies=None))
-                resources.append((_TYPES.index(FEDERATED_SERVICE), name, payload))
+                resources.append(
+                    (kind, name, service_payload(msgspec.structs.replace(record, policies=None)))
+                )
             elif isinstance(record, Workload):
-                resources.append((_TYPES.index(ADDRESS), name, address_payload(record)))
+                resources.append((kind, name, address_payload(record)))
             if len(resources) % _RESOURCES_PER_STEP == 0:
                 yield
     plain, deflater, chunks = msgspec.msgpack.encode(resources), zlib.compressobj(), []
     for start in range(0, len(plain), _BYTES_PER_STEP):
         chunks.append(deflater.compress(plain[start : start + _BYTES_PER_STEP]))
         yield
-    return b"".join((*chunks, deflater.flush()))
+    data = b"".join((*chunks, deflater.flush()))
+    return _Packed(peer.edition, count or 1, len(data), data, held)

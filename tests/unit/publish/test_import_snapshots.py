@@ -19,6 +19,7 @@ from peerd.model.federation import Freshness
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.protection import Protection
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, PEER_INFO
+from peerd.peering.core import snapshot
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.resources import (
     encode_federated_service,
@@ -286,6 +287,20 @@ async def test_the_expiry_counts_from_the_last_heartbeat_through_any_number_of_p
     assert not (await new_pod(api, link)).imports
     assert decode_snapshot(stored(api)) == {}
     pod.kill()
+
+
+@virtual
+async def test_a_save_encodes_only_the_services_that_have_changed(monkeypatch):
+    api, encoded, encode = FakeObjects(), [], snapshot.service_payload
+    old = await Pod(api).start()
+    old.sync(service("a"), service("b"), service("c"))
+    await asyncio.sleep(10)
+    monkeypatch.setattr(snapshot, "service_payload", lambda each: encoded.append(each.name) or encode(each))
+    old.put(service("b", 7), service("d"))
+    await asyncio.sleep(40)
+    old.kill()
+    assert encoded == ["b", "d"]
+    assert (await new_pod(api)).imports == old.imports
 
 
 @virtual
