@@ -92,3 +92,5 @@ class Parts:
     inventories: "tuple[Inventory, ...]" = ()
     memory_problems: Callable[[], tuple[Diagnostic, ...]] = tuple
     """Returns a warning while the process is near its memory limit."""
+    memory_bytes: Callable[[], int] = int
+    """Returns the resident size of the process, or 0 if that is not known."""

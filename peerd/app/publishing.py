@@ -241,6 +241,7 @@ class Publishing:
             namespaces=config.gateway_namespaces,
             trusted_namespaces=config.trusted_gateway_namespaces,
             any_parameter=config.gateway_parameters == "any",
+            size=config.gateway_size,
         )
         roots = self._other_roots.current
         return GatewayController(

@@ -23,6 +23,7 @@ from peerd.model.config import ServeConfig
 from peerd.observe.memory import MemoryWatch
 from peerd.sources.choose import choose
 from peerd.transport.tasks import cancel_all
+from peerd.xds.admission import resident_bytes
 
 _SWITCH_SECONDS = 0.001  # how long a thread that writes to disk may block the event loop; the default is 5 ms
 
@@ -78,7 +79,12 @@ async def _serve(config: ServeConfig) -> int:
 
 
 async def _parts(config: ServeConfig) -> Parts:
-    parts = partial(Parts, inventories=choose_inventories(config), memory_problems=MemoryWatch().problems)
+    parts = partial(
+        Parts,
+        inventories=choose_inventories(config),
+        memory_problems=MemoryWatch().problems,
+        memory_bytes=resident_bytes,
+    )
     if not config.source.startswith("kube"):
         return parts(choose(config.source))
     random, clock = SystemRandom(), SystemClock()

@@ -80,6 +80,7 @@ def take_snapshot(peerd: Components) -> Generator[None, None, Snapshot]:
         global_names=peerd.config.global_names != "off",
         only_asked_names=peerd.config.global_names == "asked",
         cluster_domain=peerd.config.cluster_domain,
+        memory_bytes=peerd.parts.memory_bytes(),
         token_audience=peerd.config.token_audiences[0],
         ztunnel_accounts=peerd.config.ztunnels,
         certificates=certificates_view(peerd.identity, peerd.trust_domain),

@@ -29,6 +29,7 @@ from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, hop_service
 from peerd.model.keys import GENERATED_LABEL, ISSUERS, REPLICAS_LEFT, SERVICE_TYPE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
+from peerd.model.sizes import SIZES
 from peerd.model.subset_addresses import FIRST_SUBSET_PORT, Reservations, encode_reservations, subset_service
 
 RESOURCES = (
@@ -70,7 +71,7 @@ class Installation(Record, frozen=True):
     `image` contains the command `peerd gateway`. `envoy_image` contains an unmodified Envoy. `host` is
     peerd's own Service. `ca` is the `host:port` of the CA. Gateways run in `system_namespace` and
     `namespaces`, and in those of `trusted_namespaces` that have a Role for it. With `any_parameter`, a
-    gateway's parameters may set every field.
+    gateway's parameters may set every field. `size` is a key of SIZES.
     """
 
     image: str
@@ -84,6 +85,7 @@ class Installation(Record, frozen=True):
     namespaces: tuple[str, ...] = ()
     any_parameter: bool = False
     trusted_namespaces: tuple[str, ...] = ()
+    size: str = "small"
 
 
 class ParameterError(ValueError):
@@ -349,7 +351,7 @@ def _deployment(
     marks: dict[str, str],
     settings: PodSettings,
 ) -> dict[str, Any]:
-    meta = gateway.metadata
+    meta, size = gateway.metadata, SIZES[installation.size]
     selector = _selector(gateway)
     network = {keys.NETWORK: meta.labels[keys.NETWORK]} if keys.NETWORK in meta.labels else {}
     mounts = [
@@ -393,7 +395,10 @@ def _deployment(
         "volumeMounts": mounts[:1],
         "securityContext": _CONTAINED,
         # As much as a replica of peerd, so that its work cannot take the CPU time that calls need.
-        "resources": {"requests": {"cpu": "250m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}},
+        "resources": {
+            "requests": {"cpu": "250m", "memory": f"{size.gateway_request}Mi"},
+            "limits": {"memory": f"{size.gateway_limit // 1024}Gi"},
+        },
     }
     spec = {
         "serviceAccountName": gateway.service_account,

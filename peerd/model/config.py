@@ -12,6 +12,7 @@ from peerd.model import forms
 from peerd.model.endpoint_ranges import ENDPOINT_RANGE
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
+from peerd.model.sizes import SIZES
 
 ENVOY_IMAGE = "docker.io/envoyproxy/envoy:distroless-v1.40.2"
 GLOBAL_NAMES = ("on", "asked", "off")
@@ -294,6 +295,14 @@ class ServeConfig(Record, frozen=True):
             choices=("checked", "any"),
         ),
     ] = "checked"
+    gateway_size: Annotated[
+        str,
+        Setting(
+            "",
+            "The size of the chart whose memory the gateways get. Only xlarge gives them more.",
+            choices=tuple(SIZES),
+        ),
+    ] = "small"
     envoy_image: Annotated[
         str,
         Setting(

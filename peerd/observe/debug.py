@@ -173,6 +173,7 @@ class Snapshot(Record, frozen=True):
     global_names: bool = True
     only_asked_names: bool = False
     token_audience: str = ""
+    memory_bytes: int = 0
     ztunnel_accounts: tuple[str, ...] = ()
     certificates: CertificatesView = CertificatesView()
     identity: str = ""
@@ -304,6 +305,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "ready": not snapshot.not_ready,
         "notReady": snapshot.not_ready,
         "resources": {SHORT_NAMES.get(url, url): count for url, count in snapshot.resources.items()},
+        "memoryBytes": snapshot.memory_bytes,
         "acceptedPeers": list(snapshot.accepted_peers),
         "importers": list(snapshot.importers),
         "writer": _writer(snapshot.publishing),

@@ -71,6 +71,8 @@ class Basics(Part, frozen=True, kw_only=True):
     version: str = ""
     writer: Writer | None = None  # None: there is no API server
     ztunnel_accounts: tuple[str, ...] = ()
+    resources: dict[str, int] = {}  # how many it serves, by the short names of their types
+    memory_bytes: int = 0  # 0: not known
 
 
 class Overview(Basics, frozen=True, kw_only=True):

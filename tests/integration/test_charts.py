@@ -12,6 +12,7 @@ import yaml
 
 from peerd.cli.config import resolve
 from peerd.model.config import SETTINGS
+from peerd.model.sizes import SIZES
 from tests.support.apiserver import ApiFailure
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.helm import CHARTS, HelmError, helm, template
@@ -93,14 +94,16 @@ def test_the_api_server_accepts_the_remaining_enum_values(charts_cluster, name, 
     dry_run(charts_cluster, template("peerd", with_values({name: value}), namespace=SYSTEM))
 
 
-@pytest.mark.parametrize("size", ["small", "medium", "large"])
+@pytest.mark.parametrize("size", ["small", "medium", "large", "xlarge"])
 def test_the_sizing_page_has_the_resources_of_each_size(size):
     objects = template("peerd", with_values({"size": size}), namespace=SYSTEM)
     deployment = next(each for each in objects if each["kind"] == "Deployment")
     resources = deployment["spec"]["template"]["spec"]["containers"][0]["resources"]
     asked = resources["requests"]
     row = next(line for line in SIZING.read_text().splitlines() if line.startswith(f"| `{size}` |"))
-    assert row.endswith(f"| {asked['cpu']} | {asked['memory']} | {resources['limits']['memory']} |")
+    assert f"| {asked['cpu']} | {asked['memory']} | {resources['limits']['memory']} |" in row
+    gateway = SIZES[arguments(objects).get("gateway_size", "small")]
+    assert row.endswith(f"| {gateway.gateway_request}Mi | {gateway.gateway_limit >> 10}Gi |")
 
 
 def _closed(schema, path=()):
@@ -279,7 +282,9 @@ def test_the_schema_lists_options_without_a_chart_value_as_settings():
             )
         )
     )
-    own |= set(arguments(template("peerd", with_values({"mode": "addon"}), namespace=SYSTEM)))
+    own |= set(
+        arguments(template("peerd", with_values({"mode": "addon", "size": "xlarge"}), namespace=SYSTEM))
+    )
     known = {setting.name for setting in SETTINGS if setting.field not in own}
     assert set(schema["properties"]["settings"]["propertyNames"]["enum"]) == known
 

@@ -42,8 +42,10 @@ imagePullSecrets: []
 replicas: 2
 
 # small: 5,000 Pods and 20 peers; medium: 50,000 Pods and 200 peers; large: 2,000 peers.
+# With two peers, peerd's request covers 500, 2,400 or 8,000 shared Services behind waypoints, but the gateways'
+# only 300. xlarge is large with gateways for 10,000. `peerd check` names the size to take.
 size: small
-# If set, this overrides the size.
+# If set, this overrides the size for peerd, but not for the gateways.
 resources: {}
 
 # Standalone: MeshConfig fields (trustDomain, discoverySelectors, serviceScopeConfigs, caCertificates, ...),

@@ -39,6 +39,12 @@ class CheckProblem(Area):
         means="a container of peerd, Istio or a gateway has restarted recently",
         remedy="find the cause with `kubectl logs --previous`",
     )
+    SizeOutgrown = Warn[str, int, int, str](
+        "{program} needs about {mib} MiB, which leaves little room below its limit of {limit} MiB",
+        "{fix}",
+        means="peerd or a gateway is outgrowing its memory limit",
+        remedy="take the larger `size` that the message names",
+    )
     NodesWithoutPod = Error[int, str, str](
         "{count} Nodes have no Pod of {daemon_set}",
         "{command}",

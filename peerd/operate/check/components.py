@@ -14,6 +14,7 @@ from peerd.model.ztunnel_features import lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.check.istio_releases import support_problems, version_of
+from peerd.operate.check.sizes import outgrown
 from peerd.operate.overview import BASICS
 from peerd.operate.pages import SYNCZ
 from peerd.operate.times import age, seconds_of
@@ -96,6 +97,8 @@ def pods(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         if gateway_pods or not gateway["spec"].get("addresses"):
             part = f"eastwest gateway {namespace}/{name}"
             yield _pods(here, part, gateway_pods, needed=here.describe(gateway))
+    if findings := tuple(outgrown(here)):
+        yield line_of(findings, part="(size)")
 
 
 def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:

@@ -53,7 +53,7 @@ async def refusals(site: Site, values: Values, rendered: Sequence[Tree]) -> list
         if tree["kind"] == DEPLOYMENT.kind:
             await asyncio.gather(trial.own_deployment(tree), trial.own_objects())
         elif tree["kind"] == GATEWAY.kind and tree["spec"]["gatewayClassName"] == EAST_WEST_CLASS:
-            await trial.gateway(tree, rendered, map_at(values, ("peerd", "settings")))
+            await trial.gateway(tree, rendered, map_at(values, ("peerd",)))
     return sorted(trial.refusals)
 
 
@@ -87,7 +87,9 @@ class _Trial:
                     " write none of Istio's labels there; exempt that object from the webhook"
                 )
 
-    async def gateway(self, tree: Tree, rendered: Sequence[Tree], settings: Values) -> None:
+    async def gateway(self, tree: Tree, rendered: Sequence[Tree], values: Values) -> None:
+        """*values* are those of the chart peerd."""
+        settings = map_at(values, ("settings",))
         site, gateway = self._site, msgspec.convert(tree, Gateway)
         named = gateway.spec.infrastructure.parameters_ref
         maps = {each["metadata"]["name"]: each for each in rendered if each["kind"] == CONFIG_MAP.kind}
@@ -100,6 +102,7 @@ class _Trial:
             cluster_id=site.istio.cluster,
             trust_domain=site.istio.trust_domain,
             system_namespace=site.istio.namespace,
+            size=str(values.get("size") or "small"),
         )
         try:
             given = parameters.read(data, any_field=settings.get("gateway-parameters") == "any")

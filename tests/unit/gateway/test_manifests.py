@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 
+import msgspec
 import pytest
 import yaml
 
@@ -52,6 +53,18 @@ def test_its_objects_are_as_reviewed(name):
     trees = [{"kind": ref.resource.kind, **tree} for ref, tree in manifests.items()]
     expected = list(yaml.safe_load_all((GOLDEN / f"{name}.yaml").read_text("utf-8")))
     assert trees == expected
+
+
+@pytest.mark.parametrize(
+    ("size", "memory"),
+    [("medium", ["128Mi", "1Gi"]), ("large", ["128Mi", "1Gi"]), ("xlarge", ["1280Mi", "4Gi"])],
+)
+def test_only_the_newest_size_gives_envoy_more_memory(size, memory):
+    """An upgrade must raise no request by itself."""
+    manifests = workloads(gateway(), {}, msgspec.structs.replace(INSTALLATION, size=size))
+    containers = only(manifests, DEPLOYMENT)["spec"]["template"]["spec"]["containers"]
+    (resources,) = (each["resources"] for each in containers if each["name"] == "envoy")
+    assert [resources[kind]["memory"] for kind in ("requests", "limits")] == memory
 
 
 def test_two_gateways_share_nothing():

@@ -65,7 +65,8 @@ capabilities:
 {{- $sizes := dict
   "small" (dict "cpu" "250m" "memory" "192Mi" "limit" "768Mi")
   "medium" (dict "cpu" "250m" "memory" "512Mi" "limit" "1536Mi")
-  "large" (dict "cpu" "1" "memory" "1536Mi" "limit" "3Gi") }}
+  "large" (dict "cpu" "1" "memory" "1536Mi" "limit" "3Gi")
+  "xlarge" (dict "cpu" "1" "memory" "1536Mi" "limit" "3Gi") }}
 {{- if .Values.resources }}
 {{- toYaml .Values.resources -}}
 {{- else }}

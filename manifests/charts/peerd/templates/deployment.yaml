@@ -83,6 +83,9 @@ spec:
             {{- end }}
             - --gateway-addr=:15016
             - --gateway-image={{ include "peerd.image" . }}
+            {{- if eq .Values.size "xlarge" }}
+            - --gateway-size=xlarge
+            {{- end }}
             {{- with .Values.gateways.namespaces }}
             - --gateway-namespaces={{ join "," . }}
             {{- end }}
