@@ -53,18 +53,12 @@ class _Past:
     doubted_until: float = -inf  # then that gap or that end counts
     is_gap_common: bool = False  # as when a peer's waypoint has no ready Pod
     new_until: float = -inf
+    held_since: float = inf  # since then, its status waits until a fault or its end has lasted
+    red_since: float = inf  # since then, its calls fail, and its status does not say so
     fault_ended_at: float = -inf
     has_relapsed: bool = False
     shown: Faults = news.NO_FAULTS  # in its written status
     shown_links: tuple[str, ...] = ()  # that have these faults
-
-
-@dataclass(slots=True)
-class _Fault:
-    """A status that waits until a fault, or its end, has lasted."""
-
-    since: float
-    red_since: float = inf
 
 
 class _First(NamedTuple):
@@ -90,7 +84,6 @@ class ServiceHolds:
         self._pasts: dict[str, _Past] = {}
         self._in_doubt: Counter[str] = Counter()  # the Services of each namespace
         self._links: dict[str, _Link] = {}
-        self._faults: dict[Place, _Fault] = {}
         self._firsts: dict[Place, _First] = {}
         self._arrivals: deque[float] = deque(maxlen=round(FIRST_STATUS_S.value / _SECONDS_FOR_EACH))
         self._last_arrival: dict[str, float] = {}  # by namespace, the oldest first
@@ -147,9 +140,9 @@ class ServiceHolds:
     def note_written(self, place: Place) -> None:
         """Record that the object has its newest status, or is gone."""
         self._firsts.pop(place, None)
-        self._faults.pop(place, None)
         if place.kind == "Service" and (past := self._pasts.get(str(place.key))):
             self._doubt(str(place.key), -inf)
+            past.held_since = past.red_since = inf
             past.shown = news.faults_of(past.names.values())
             past.shown_links = tuple(news.faulty_links(past.names, with_pods=True))
 
@@ -167,31 +160,30 @@ class ServiceHolds:
         if past is None:
             return now, USUAL_PACE
         if not is_large or not news.differ_by_calls(old, new):
-            self._faults.pop(place, None)
             links = news.faulty_links(past.names) if news.loses_last_path(old, new) else ()
             is_open = any(self._may_be_lossy(ObjectKey.parse(link)) for link in links)
             return max(past.doubted_until, now + _ASK_AGAIN if is_open else now), USUAL_PACE
         faults, is_red = news.faults_of(past.names.values()), news.turns_red(old, new)
-        pace = _RED_PACE if is_red else _FAULT_PACE
-        if news.differ_by_fault(old, new, past.shown, faults):
-            return max(self._fault_due(place, past, faults, now, is_red=is_red), past.doubted_until), pace
-        self._faults.pop(place, None)
+        past.red_since = min(past.red_since, now) if is_red else inf
         if past.doubted_until > -inf and self._in_doubt[place.key.namespace] > PROMPT_STATUSES.value:
             past.is_gap_common = True
-        if past.is_gap_common:
-            return past.doubted_until - GAP_SECONDS + LASTING_SECONDS, pace
-        return past.doubted_until, USUAL_PACE
+        if news.differ_by_fault(old, new, past.shown, faults):
+            due = self._fault_due(past, faults, now)
+        elif past.is_gap_common:
+            due = min(past.red_since, past.doubted_until - GAP_SECONDS) + LASTING_SECONDS
+        else:
+            return past.doubted_until, USUAL_PACE
+        return max(due, past.doubted_until), _RED_PACE if is_red else _FAULT_PACE
 
-    def _fault_due(self, place: Place, past: _Past, faults: Faults, now: float, *, is_red: bool) -> float:
-        if place not in self._faults:
+    def _fault_due(self, past: _Past, faults: Faults, now: float) -> float:
+        if past.held_since == inf:
+            past.held_since = now
             hit(PROMPT_STATUSES)
-        fault = self._faults.setdefault(place, _Fault(now))
-        fault.red_since = min(fault.red_since, now) if is_red else inf
-        began = fault.red_since if is_red else max(past.changed_at, fault.since)
+        began = past.red_since if past.red_since < inf else max(past.changed_at, past.held_since)
         if faults.is_waypoint_down == past.shown.is_waypoint_down:
             link_changed_at = self._link_changed_at(past)
-            began = link_changed_at if link_changed_at > fault.since - _NAMES_LAG else began
-        return min(began + LASTING_SECONDS, fault.since + _FLAPPING_SECONDS)
+            began = link_changed_at if link_changed_at > past.held_since - _NAMES_LAG else began
+        return min(began + LASTING_SECONDS, past.held_since + _FLAPPING_SECONDS)
 
     def _link_changed_at(self, past: _Past) -> float:
         """Return when a link last changed that has, or had, a fault on the way to the Service's Pods."""

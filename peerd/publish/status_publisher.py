@@ -234,6 +234,7 @@ class StatusPublisher:
         """Write the newest status of an object, or let it wait."""
         value = self._objects[place.kind].get(place.key)
         if value is None:
+            self._holds.note_written(place)  # a name needs no Service here
             return
         if isinstance(value, Gateway | GatewayClass):
             self._queue.remove(place)  # a link's conditions wait one by one, in `_remote_status`

@@ -10,6 +10,7 @@ from peerd.model.federation import FederatedName
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.peering.core.session import PeerState
@@ -20,7 +21,12 @@ from tests.support.fakes.fake_objects import FakeObjects
 from tests.support.fakes.stepping import SteppedTime
 
 WEST = ObjectKey("ns", "west")
-TYPES = {"gateways": Gateway, "gatewayclasses": GatewayClass, "services": Service}
+TYPES = {
+    "gateways": Gateway,
+    "gatewayclasses": GatewayClass,
+    "services": Service,
+    "serviceexports": ServiceExport,
+}
 NAME = FederatedName("shop/web", "web.shop.mesh.internal", True, (), 0)
 KEY = "shop/web.shop.mesh.internal"
 

@@ -201,6 +201,24 @@ async def test_only_up_to_100_services_of_a_namespace_follow_pods_that_go_togeth
     assert routed(rig, without_pods) == {"True, Moved": without_pods}
 
 
+async def test_calls_that_fail_for_one_cause_after_another_wait_only_once():
+    rig = await started(101, here=False)
+    for state, seconds in ((Route(Reason.NO_ENDPOINTS, 0), 100), (LAST_DEAD, 45)):
+        route(rig, range(101), state, here=False)
+        await rig.work(seconds)
+    assert routed(rig, 101) == {"False, NoWay": 101}
+
+
+async def test_names_without_a_service_here_do_not_delay_the_news_of_those_with_one():
+    rig = await started(101)
+    for state in (WELL, Route(Reason.NO_ENDPOINTS, 0)):
+        route(rig, range(101, 250), state)
+        await rig.work(1)
+    route(rig, [0], Route(Reason.NO_ENDPOINTS, 0))
+    await rig.work(11)
+    assert routed(rig, 1) == {"True, Moved": 1}
+
+
 async def test_a_problem_of_the_service_itself_does_not_wait_for_the_fault():
     rig = await started(101)
     route(rig, range(101), DEAD)

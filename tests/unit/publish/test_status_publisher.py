@@ -264,6 +264,20 @@ async def test_pods_that_keep_failing_in_new_ways_are_shown_after_one_wait(rig):
     assert rig.web[REACHABLE].startswith("False")
 
 
+async def test_a_service_export_waits_with_its_service(rig):
+    def message():
+        return rig.messages("serviceexports", "shop", "web")["Ready"]
+
+    well, idle = (
+        msgspec.structs.replace(to, host="web.shop.svc.clusterset.local") for to in (NAME, lacking())
+    )
+    rig.api.put("serviceexports", {"metadata": {"namespace": "shop", "name": "web"}})
+    assert await play(rig, well, (idle, 5), (well, 5), (idle, 9)) == 0
+    assert "no usable endpoint" not in message()
+    await rig.work(1)
+    assert "no usable endpoint" in message()
+
+
 async def test_the_fault_of_a_cluster_does_not_wait(rig):
     moved = with_west(Reason.UNREACHABLE, Effect.MOVED)
     await play(rig, with_west(None), (with_west(Reason.NO_ENDPOINTS), 1), (moved, 0))
