@@ -48,7 +48,7 @@ class MainPorts:
     def of(self, ctx: Context, service: FederatedService) -> int:
         """Return the first port that a peer's *service* serves."""
         key, served = service.resource_name, service.served_ports
-        order = self.own_order(ctx, key) or ctx.ask(self._oldest, key)
+        order = tuple(self.own_order(ctx, key)) or ctx.ask(self._oldest, key)
         return next((port for port in (*order, *order_of_peer(service.ports)) if port in served), 0)
 
     def _of_oldest(self, ctx: Context, service: str) -> tuple[int, ...]:

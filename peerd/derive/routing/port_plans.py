@@ -171,7 +171,7 @@ class PortPlans:
 
     def _of_import(self, ctx: Context, _key: tuple[str, str], _received: object) -> tuple[str, ...] | None:
         imported = ctx.same(self._names.offers)
-        return imported and self._names.all_keys(ctx, imported, ctx.same(self._names.taken_over))
+        return self._names.all_keys(ctx, imported, ctx.same(self._names.taken_over)) if imported else None
 
     def _of_service(self, ctx: Context, _key: str, scoped: ScopedService) -> tuple[str, ...] | None:
         if not self._exports.has_uneven_pods(ctx, scoped.info):
