@@ -154,10 +154,7 @@ PEER_OBJECTS = Limit("peer_objects", 65_000, "objects",
     " this cluster's network one. So 5,000 services and 50,000 Pods fit.")
 RETURNING_NAMES = Limit("returning_names", 20, "Services/s",
     "Calls return to a peer in turns. Calls that fail, or that need its Pods, do not wait.",
-    "This and the next four limits share one budget. Work for up to 5 s is done at once, and more waits 5 s.")
-HEALTH_REASONS = Limit("health_reasons", 20, "Services/s",
-    "The Services show the new health in turns, after a minute. The link shows it at once.",
-    "Counts changes of health that move no call, as when all peers fail together.")
+    "This and the next limit share one budget. Work for up to 5 s is done at once, and more waits 5 s.")
 RENEWED_NAMES = Limit("renewed_names", 20, "names/s",
     "Envoys reconnect in turns, and may keep dead connections until then.",
     "Each new connection costs two TLS handshakes. A gateway or Pod that stops does not wait.")
@@ -168,8 +165,8 @@ FAULT_REWRITES = Limit("fault_rewrites", 5, "Services/s",
     "The statuses take turns. Those of Services whose calls fail end within 25 s.",
     "Applies above `prompt_statuses`, when a fault has lasted, or has been over, for two minutes.")
 SLOW_PROBES_S = Limit("slow_probes_seconds", 60, "s",
-    "Returns and reconnects go on, although a gateway still answers late.",
-    "If they need more than 5 s of their budget, they wait while probes are slow, because CPU time is short.")
+    "Returns and reconnects go on, although their gateway still answers late.",
+    "If they need more than 5 s of their budget, those for a slow gateway wait, to spare its CPU time.")
 PROMPT_STATUSES = Limit("prompt_statuses", 100, "Services",
     "The status of a Service follows only a fault that lasts for two minutes. The link shows it at once.",
     "Counts our Services that a peer serves too. One short fault would rewrite each of them twice.")

@@ -86,7 +86,7 @@ class Components:
             sends_addresses=config.mode.serves_ztunnels,
         )
         self.world = World(derivation_settings(config))
-        budget = WorkBudget(lambda: self.paths.are_slow())  # noqa: PLW0108 (the paths are made later)
+        budget = WorkBudget(lambda: self.paths.slow_links())  # noqa: PLW0108 (the paths are made later)
         self.pipeline = Pipeline(self.world, self.store, self._committed, self._for_gateways, budget)
         self._hop = LocalHop(config, parts, self.pipeline.submit)
 

@@ -106,9 +106,8 @@ class PeerPaths:
             )
         return with_affected(facts, self.affected.get(key, Affected()))
 
-    def are_slow(self) -> bool:
-        """Return whether some gateway answers late, or peerd itself is short of CPU time."""
-        return self._prober.is_any_slow()
+    def slow_links(self) -> frozenset[str]:
+        return self._prober.slow_links()
 
     def may_be_lossy(self, key: ObjectKey) -> bool:
         """Return whether it is still open if a peer's gateway is dead, or its path loses packets."""

@@ -15,10 +15,10 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from itertools import chain, count
 
 from peerd.app.new_services import NewServices
-from peerd.app.paced_health import PacedHealth
 from peerd.derive.commit import Commit
 from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.derive.world import World
+from peerd.limits import RETURNING_NAMES
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import GatewayNamespaces
@@ -27,7 +27,7 @@ from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
-from peerd.model.work_budget import WorkBudget
+from peerd.model.work_budget import Work, WorkBudget
 from peerd.transport.tasks import Slice, is_set_within
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
@@ -53,6 +53,7 @@ _OTHER_REASON = "config"
 # istiod pushes after 100 ms without an event, and may then compute all endpoints of all Envoys again. Shorter
 # steps make it push only once, but very small ones cost us much more CPU time.
 _STEP_SECONDS, _SMALLEST_STEP = 0.05, 0.1
+_ASK_SECONDS = 0.25  # how often to ask the budget while imports wait
 
 
 def derivation_settings(config: ServeConfig) -> Settings:
@@ -98,7 +99,7 @@ class Pipeline:
         on_commit: called with each commit after its resources are stored. The changes that it returns go
             first in the next batch, so that a new address is served without delay.
         encode_more: encodes a commit's resources for clients other than ztunnels.
-        budget: paces the changes of health that end no failing calls.
+        budget: paces the changes of peers that end no failing calls.
     """
 
     def __init__(
@@ -121,7 +122,8 @@ class Pipeline:
         self._done = asyncio.Event()  # set after the next batch
         self._stored = 0  # the last revision of the store
         self.new_services = NewServices()
-        self._health = PacedHealth(world.waiting_health, budget or WorkBudget())
+        self._budget, self._returns = budget or WorkBudget(), Work(RETURNING_NAMES)
+        self._slow = frozenset[str]()  # the links with a slow gateway, at the last look
         self.revisions = 0
         self.triggers: Counter[str] = Counter()
         """For each reason, the number of batches that changed resources. A batch can have several reasons."""
@@ -147,16 +149,16 @@ class Pipeline:
             await self._done.wait()
 
     def start_pacing(self) -> None:
-        """From now on, new Services and changes of health may wait. `idle` does not wait for the latter."""
+        """From now on, new Services and changes of peers may wait. `idle` does not wait for the latter."""
         self.new_services.start(self._world.inputs.services.values)
-        self._world.let_health_wait()
+        self._world.let_imports_wait(self._budget.slow_gateways)
 
     async def run(self) -> None:
         while True:
             await self._wait_for_work()
             self._wake.clear()
             await self._run_batch()
-            self._health.release(_now())
+            self._release_imports()
             if not self._world.idle:  # a large change continues in the next batch
                 self._wake.set()
                 await asyncio.sleep(0)
@@ -165,16 +167,27 @@ class Pipeline:
 
     async def _wait_for_work(self) -> None:
         while True:
-            for_services, for_health = self.new_services.seconds_left(_now()), self._health.seconds_left
-            if for_health is None or (for_services is not None and for_services <= for_health):
+            for_services = self.new_services.seconds_left(_now())
+            if not self._world.waiting.services or (
+                for_services is not None and for_services <= _ASK_SECONDS
+            ):
                 await is_set_within(self._wake, for_services)
                 return
-            if await is_set_within(self._wake, for_health):
+            if await is_set_within(self._wake, _ASK_SECONDS):
                 return
-            self._health.release(_now())
+            self._release_imports()
             if not self._world.idle:
                 self._idle.clear()
                 return
+
+    def _release_imports(self) -> None:
+        """Give the next batch the services that can wait no longer, and those whose turn has come."""
+        waiting, slow = self._world.waiting, self._budget.slow_gateways()
+        for service in waiting.services if self._slow - slow else ():
+            waiting.reconsider(service)  # a gateway that seemed slow may have turned out to be dead
+        self._slow = slow
+        waiting.release_urgent()
+        waiting.release(self._budget.choose(self._returns, waiting.services, _now()))
 
     async def _run_batch(self) -> None:
         done, self._done = self._done, asyncio.Event()
@@ -193,7 +206,7 @@ class Pipeline:
         while not self._world.work(work.is_over):
             await work.pause()
         commit = self._world.commit()
-        self._health.count_urgent(_now())
+        self._budget.spend(self._returns, self._world.waiting.take_hurried(), _now())
         if not self._world.has_more_steps:
             self.new_services.end(_now())
         if await self._store_resources(commit):

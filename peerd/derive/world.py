@@ -106,6 +106,7 @@ from peerd.model.federation import FederatedService
 from peerd.model.mesh import Settings
 from peerd.model.problems.catalogue import without_istiod
 from peerd.model.routing import ClusterRoute
+from peerd.model.work_budget import SlowGateways
 
 _Offers = Collection[str, FederatedService]
 
@@ -133,7 +134,7 @@ class World:
         exports = self._export(given)
         self._departures = Departures(self.engine, given, exports) if settings.mode.has_mirrors else None
         tables = self._route(given, exports)
-        self.waiting_health, self._routing = self.global_services.accepted.waiting, tables.routing
+        self.waiting, self._tables = self.global_services.accepted.waiting, tables
         self._assignments: Mapping[str, LoadAssignment] = {}
         left_out = LeftOutPeers(self.engine, given, tables.routing.ranks)
         obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
@@ -476,13 +477,9 @@ class World:
         """Whether the last commit has brought a peer's new health to only some services (mode addon)."""
         return self.engine.has_more_steps
 
-    def let_health_wait(self) -> None:
-        """From now on, a new health that ends no failing call waits in `waiting_health` for its release."""
-
-        def has_entries(key: str) -> bool:
-            return key in self._assignments and self._assignments[key].name.has_entries
-
-        Urgencies(self.global_services, self._routing, has_entries).start(self.waiting_health)
+    def let_imports_wait(self, slow_gateways: SlowGateways = frozenset) -> None:
+        """From now on, a change of a peer that ends no failing call stays in `waiting` until its release."""
+        Urgencies(self.global_services, self._tables, self._assignments, slow_gateways).start(self.waiting)
 
     def apply(self, changes: Iterable[Change]) -> None:
         """Queue changes for the next batch. May be called at any time."""

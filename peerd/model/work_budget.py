@@ -2,14 +2,16 @@
 
 A fault of one peer may concern every Service. Working on all of them at once takes the CPU time that the
 proxies need, so their probes fail, and that causes more work. Only what ends failing calls is done at once.
-Returns, renewals of connections and statuses share this budget.
+Returns and renewals of connections share this budget.
 
 Each kind of work has a limit in Services a second. That is its pace if no other kind waits.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
+from itertools import islice
 from math import ceil, inf
+from typing import TypeVar
 
 from peerd.limits import SLOW_PROBES_S, Limit, hit
 
@@ -18,24 +20,45 @@ BURST_SECONDS = 5.0
 _TURN_SECONDS = 2.0  # istiod pushes once for each turn, so few large turns cost less than many small ones
 _MOST_TURNS = 60  # for thousands of Services, the turns are larger
 
+SlowGateways = Callable[[], frozenset[str]]
+"""Returns the links whose gateway answers late. All do if peerd itself is short of CPU time."""
+
+_Key = TypeVar("_Key")
+
 
 @dataclass(slots=True)
 class _Waiting:
-    since: float
     next_turn: float
     most: int = 0  # Services that have waited at the same time
 
 
 class WorkBudget:
-    """Times are monotonic. *probes_are_slow* tells whether a gateway, or peerd itself, is short of time."""
+    """Times are monotonic."""
 
-    def __init__(self, probes_are_slow: Callable[[], bool] = lambda: False) -> None:
-        self._probes_are_slow = probes_are_slow
+    def __init__(self, slow_gateways: SlowGateways = frozenset) -> None:
+        self.slow_gateways = slow_gateways
         self._spent_until = -inf
         self._waiting: dict[Work, _Waiting] = {}
+        self._large_since: dict[Work, float] = {}
 
-    def take(self, work: "Work", wanted: int, now: float) -> int:
-        """Return how many of the *wanted* Services may be done now. Ask again soon, until none is left."""
+    def choose(self, work: "Work", waiting: Mapping[_Key, Collection[str]], now: float) -> list[_Key]:
+        """Return the first keys of *waiting* that may be done now. Each has the links that it would load.
+
+        If they are many, those for a slow gateway wait for calmer times. The others do not wait for them.
+        Ask again soon, until none is left.
+        """
+        ready: Collection[_Key] = waiting
+        if len(waiting) <= work.limit.value * BURST_SECONDS:
+            self._large_since.pop(work, None)
+        elif now - self._large_since.setdefault(work, now) >= SLOW_PROBES_S.value - BURST_SECONDS:
+            if self.slow_gateways():
+                hit(SLOW_PROBES_S)
+        elif slow := self.slow_gateways():
+            ready = [key for key, links in waiting.items() if slow.isdisjoint(links)]
+        return list(islice(ready, self._take(work, len(ready), now)))
+
+    def _take(self, work: "Work", wanted: int, now: float) -> int:
+        """Return how many of the *wanted* Services may be done now."""
         rate, waiting = work.limit.value, self._waiting.get(work)
         if not wanted or (waiting is None and wanted <= rate * self._seconds_left(now)):
             self._waiting.pop(work, None)
@@ -43,9 +66,9 @@ class WorkBudget:
             return wanted
         if waiting is None:
             hit(work.limit)
-            waiting = self._waiting[work] = _Waiting(now, now + BURST_SECONDS)
+            waiting = self._waiting[work] = _Waiting(now + BURST_SECONDS)
         waiting.most = max(waiting.most, wanted)
-        if now < waiting.next_turn or self._holds_back(work, waiting, now):
+        if now < waiting.next_turn:
             return 0
         waiting.next_turn = now + _TURN_SECONDS
         working = sum(now - other.next_turn < _TURN_SECONDS for other in self._waiting.values())
@@ -62,21 +85,9 @@ class WorkBudget:
     def _seconds_left(self, now: float) -> float:
         return BURST_SECONDS - max(0.0, self._spent_until - now)
 
-    def _holds_back(self, work: "Work", waiting: _Waiting, now: float) -> bool:
-        """Return whether work for many Services waits for calmer times."""
-        is_large = waiting.most > work.limit.value * BURST_SECONDS
-        if not is_large or not (work.may_end_by_itself or self._probes_are_slow()):
-            return False
-        if now - waiting.since < SLOW_PROBES_S.value:
-            return True
-        if not work.may_end_by_itself:
-            hit(SLOW_PROBES_S)
-        return False
-
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Work:
-    """One kind of work. If it *may_end_by_itself*, as a short fault does, it waits as long as it may."""
+    """One kind of work."""
 
     limit: Limit
-    may_end_by_itself: bool = False

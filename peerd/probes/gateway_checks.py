@@ -11,6 +11,7 @@ from peerd.probes.loss import Loss
 _EXCUSED_SECONDS = 30.0  # a lossy path fails if no handshake has succeeded for this long
 _SLOW_CHECK = 0.5  # seconds, beside the three round trips that a check needs
 _SLOW_IN_A_ROW = 2  # a single slow check has probably lost a packet
+_CALM_SECONDS = 20.0  # a gateway that is short of CPU time still answers some checks in time
 
 
 class _State(Enum):
@@ -53,13 +54,14 @@ _TABLE = {
 class GatewayChecks(Checks):
     """Times are monotonic."""
 
-    __slots__ = ("_slow_checks", "follows_until", "loss", "slow_at")
+    __slots__ = ("_calm_at", "_slow_checks", "follows_until", "loss", "slow_at")
 
     def __init__(self) -> None:
         super().__init__()
         self.loss = Loss()
         self.follows_until: float | None = None  # set while it may fail or return together with another peer
         self._slow_checks = 0
+        self._calm_at = -inf
         self.slow_at = -inf  # the end of the last slow check
 
     @property
@@ -83,6 +85,10 @@ class GatewayChecks(Checks):
         is_network = self.loss.is_cut or self.loss.is_losing
         return self._slow_checks >= checks and has_worked and not is_network
 
+    def was_slow(self, now: float) -> bool:
+        """Return whether it has lately been short of CPU time, and is not cut off since."""
+        return now < self._calm_at and not self.loss.is_cut
+
     def note_duration(self, seconds: float) -> None:
         """Record how long a check took."""
         is_slow = seconds > _SLOW_CHECK + 3 * (self.loss.round_trip or 0.0)
@@ -100,6 +106,10 @@ class GatewayChecks(Checks):
         )
         if self.follows_until is not None and (now >= self.follows_until or self.answers is not answered):
             self.follows_until = None
+        if self.is_slow(now, checks=_SLOW_IN_A_ROW if self.answers else 1):
+            self._calm_at = now + _CALM_SECONDS
+        elif failure:  # it refuses at once, or the network is at fault
+            self._calm_at = -inf
 
     @property
     def _state(self) -> _State:

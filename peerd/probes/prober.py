@@ -76,7 +76,7 @@ class Prober:
         self._probe: Probe
         self._links: dict[ObjectKey, LinkResults] = {}
         self._began: dict[GatewayChecks, float] = {}  # of each running check
-        self._slow: set[ObjectKey] = set()  # links whose gateway was slow at its last check
+        self._slow: dict[ObjectKey, None] = {}  # links whose gateway may still count as slow
         self._tasks = Tasks()  # each is owned by the object that it fills
         self._direct = DirectChecks(clock)
         self._lookups = Rate(clock, PROBED_ADDRESSES)
@@ -85,10 +85,15 @@ class Prober:
     def results(self, key: ObjectKey) -> LinkResults:
         return self._links.get(key) or LinkResults()
 
-    def is_any_slow(self) -> bool:
-        """Return whether some gateway answers late. All do if peerd itself is short of CPU time."""
-        self._slow = {key for key in self._slow if self.results(key).is_slow(self._clock.monotonic())}
-        return bool(self._slow)
+    def slow_links(self) -> frozenset[str]:
+        """Return the links whose gateway has lately been slow. All are if peerd is short of CPU time."""
+        now = self._clock.monotonic()
+        self._slow = {
+            key: None
+            for key in self._slow
+            if any(checks.was_slow(now) for checks in self.results(key).gateway_checks())
+        }
+        return frozenset(map(str, self._slow))
 
     async def run(self, probe: Probe) -> None:
         self._probe = probe
@@ -251,8 +256,8 @@ class Prober:
             now, answered = self._clock.monotonic(), checks.answers
             before = checks.health, checks.failure, address.replaced, checks.follows_until
             link.note(address, checks, failure, began=began, now=now)
-            if checks.is_slow(now):
-                self._slow.add(key)
+            if checks.was_slow(now):
+                self._slow[key] = None
             if failure and before[0] is Health.GOOD and checks.since - began >= sum(_WAITS):
                 self._end_waits(link, checks)
             if before[0] is not None and answered is not checks.answers:

@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from tests.simulation.addon.steady import steady_mesh
+from tests.simulation.replica import gateway_key
 from tests.support.rigs import clusters as objects
 from tests.support.rigs.addon import BY_RULE, HTTP
 from tests.support.rigs.routing import notes
@@ -75,7 +76,8 @@ async def test_a_service_keeps_an_endpoint_while_the_replicas_rank_two_returning
 async def test_services_keep_an_endpoint_while_one_replica_holds_their_return_back(monkeypatch):
     async with with_standby(120) as mesh:
         await mesh.cut("west", 8)
-        monkeypatch.setattr(mesh.reader_and_other("west")[0].peerd.paths, "are_slow", lambda: True)
+        slow = frozenset({str(gateway_key("west"))})
+        monkeypatch.setattr(mesh.reader_and_other("west")[0].peerd.paths, "slow_links", lambda: slow)
         assert await fewest_served(mesh, 110) == (120, {"west"})
 
 

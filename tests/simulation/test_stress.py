@@ -66,7 +66,8 @@ async def test_slow_gateways_and_a_returning_peer_cause_little_work():
 
         work = await node.work_during(slow(60, "west", "north"))
         most = {"runs": 4 * move.runs, "events": 3 * move.events, "renewals": 0, "writes": 80}
-        verdicts.bound("both are slow", work, late_until=60 + 20, **most)
+        also_status = most | {"runs": 5 * move.runs}  # that calls fail, and work again, is derived too
+        verdicts.bound("both are slow", work, late_until=60 + 20, **also_status)
 
         work = await node.work_during(forget())
         verdicts.bound("a firewall forgets", work, renewals=node.connections / 2, writes=30)
@@ -106,6 +107,7 @@ async def test_a_waypoint_that_is_briefly_unready_causes_little_work():
         move = await node.work_during(mesh.wait(30))
         most = {"events": 1.1 * move.events, "renewals": 0, "writes": 5}
         verdicts.bound("0 ready in west", leave, **most)
+        most["busiest_events"] = move.events * 102 / count  # they arrive in parts; about 100 never wait
         verdicts.bound("west's waypoint returns", back, **most)
     assert not verdicts
 
@@ -136,8 +138,12 @@ async def test_only_what_ends_failing_calls_is_urgent():
 
 
 @virtual
-async def test_a_standalone_peerd_follows_the_same_rule():
+async def test_a_standalone_peerd_follows_the_same_rule(monkeypatch):
     """South is such a peerd. It imports from west and north, as east does."""
+
+    def counting_commit():
+        sent.extend((result := commit()).addresses)
+        return result
 
     def moved():
         imports = south.peerd.world.global_services.imports.values
@@ -147,13 +153,16 @@ async def test_a_standalone_peerd_follows_the_same_rule():
         [{"west": 2, "north": 2}] * 120 + [{"south": 1}], links={"south": ("west", "north")}
     ) as mesh:
         south = mesh.world.replicas["south"]
+        commit, sent = south.peerd.world.commit, []
+        monkeypatch.setattr(south.peerd.world, "commit", counting_commit)
         mesh.fabric.blocked |= {"west": "vanish", "north": "vanish"}
-        runs = south.peerd.world.transformations
-        await mesh.wait(20)
+        await mesh.wait(7)
+        assert moved() == 120, "that all calls fail is known at once"
+        await mesh.wait(13)
         mesh.fabric.blocked.clear()
         await mesh.wait(400)
-        idle, runs = south.peerd.world.transformations - runs, south.peerd.world.transformations
+        idle = len(sent)
         mesh.fabric.blocked["west"] = "refuse"
         await asyncio.sleep(2.5)
         assert moved() == 120
-        assert idle < (south.peerd.world.transformations - runs) / 2
+        assert idle < (len(sent) - idle) / 2

@@ -18,9 +18,10 @@ from peerd.derive.imports.foreign_accounts import ForeignAccounts
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.main_ports import MainPorts
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
-from peerd.derive.imports.waiting_health import ImportKey, WaitingHealth
+from peerd.derive.imports.waiting_imports import ImportKey, WaitingImports
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-from peerd.derive.incremental.steps import Stepwise
+from peerd.derive.incremental.steps import Deferring, Stepwise
+from peerd.derive.incremental.tables import Glance
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.port_order import capacity_of_port
 from peerd.derive.local.services import ServiceInfo
@@ -223,7 +224,7 @@ class Imports:
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
         # With mirrors, a service learns the health of all its peers in one step, so its calls move only once.
         name = "sources as imports see them"
-        self.waiting = waiting = WaitingHealth(self._lacks_health, self._derive_again)
+        self.waiting = waiting = WaitingImports(self._is_behind, self._derive_again)
         self._sources: Collection[str, Source] = (
             Stepwise(
                 engine,
@@ -255,7 +256,14 @@ class Imports:
             "pairings of waypoints", paired, lambda ctx, key, to: shared(pairing(ctx, key[0], to))
         )
         self.main_ports = MainPorts(engine, given, scoped=scoped, hostnames=hostnames, cluster=self._cluster)
-        self.table = engine.derive("imports", self._received, self._import, joined=(self._pairings,))
+        received = Deferring(
+            engine,
+            "received services whose return may wait",
+            self._received,
+            _only_returns,
+            lambda key: self._derive_again(waiting.due(key)),
+        )
+        self.table = engine.derive("imports", received, self._import, joined=(self._pairings,))
         self.diagnostics = engine.union(
             "problems of imports", self._links.diagnostics, self.accounts.diagnostics
         )
@@ -292,26 +300,37 @@ class Imports:
             may_follow=link.may_follow,
         )
 
-    def newest(self, imported: Import) -> tuple[Import, bool]:
-        """Return an import with the newest health of its link, and `may_follow` of that link."""
-        source = self._sources.values.get(imported.origin.peer)
-        if source is None or imported.service.protection.only_by_grant:
-            return imported, False
-        origin = source.origin_of(imported.service.resource_name)
-        if origin != imported.origin:
-            imported = msgspec.structs.replace(imported, origin=_as_fresh_as(origin, imported.origin))
-        return imported, source.may_follow
+    def newest(self, imported: Import) -> Import:
+        """Return what an import will be after its turn in `waiting`. Any thread may ask."""
+        key = imported.origin.peer, imported.service.resource_name
+        return (key in self.table.values and self._newest(key, imported)) or imported
 
-    def _lacks_health(self, key: ImportKey) -> bool | None:
-        """Return whether an import has an older health than its link; None if more may differ."""
-        imported, source = self.table.values.get(key), self._sources.values.get(key[0])
-        if imported is None or source is None or imported.service.protection.only_by_grant:
+    def may_follow(self, link: str) -> bool:
+        source = self._sources.values.get(link)
+        return source is not None and source.may_follow
+
+    def _newest(self, key: ImportKey, imported: Import) -> Import | None:
+        source, service = self._sources.values.get(key[0]), self._received.values.get(key)
+        if source is None or service is None:
             return None
-        old, new = imported.origin, source.origin_of(key[1])
-        if any(place.network != source.network for place in imported.service.capacity):
+        if imported.service is service and imported.origin == source.origin_of(key[1]):
+            return imported
+        return self._import(Glance(self.table, key), key, service)
+
+    def _is_behind(self, key: ImportKey) -> bool | None:
+        """Return whether an import lacks its newest health or a return of its Pods; None if it lacks more."""
+        old = self.table.values.get(key)
+        if old is None or (new := self._newest(key, old)) is None:
             return None
-        is_only_health = Health.NO_ADDRESS not in {old.gateway_health, new.gateway_health}
-        return old != new if old == new or (is_only_health and _as_fresh_as(new, old) == new) else None
+        if old == new:
+            return False
+        if Health.NO_ADDRESS in {old.origin.gateway_health, new.origin.gateway_health}:
+            return None
+        service = (
+            new.service if not new.is_direct and _only_returns(old.service, new.service) else old.service
+        )
+        origin = _as_fresh_as(new.origin, old.origin)
+        return new == msgspec.structs.replace(old, origin=origin, service=service) or None
 
     def _derive_again(self, keys: Iterable[ImportKey]) -> None:
         self.table.dirty.update(dict.fromkeys(keys))
@@ -526,6 +545,22 @@ def _only_probes_differ(old: Source, new: Source) -> bool:
     """Return whether a peer has only another health. If its gateway comes or goes, no import can wait."""
     has_address = {each.origin.gateway_health is not Health.NO_ADDRESS for each in (old, new)}
     return len(has_address) == 1 and new == _probed_like(new, old, _as_fresh_as(new.origin, old.origin))
+
+
+def _only_returns(old: FederatedService, new: FederatedService) -> bool:
+    """Return whether a service had no ready Pod or waypoint, has some now, and is otherwise the same.
+
+    The names of single clusters and Pods have no other path, so their services do not count.
+    """
+    if (
+        (old.capacity and not old.protection.only_by_grant)
+        or not new.capacity
+        or new.protection.only_by_grant
+    ):
+        return False
+    told = msgspec.structs.replace(old.protection, only_by_grant=False)
+    ready = msgspec.structs.replace(old, capacity=new.capacity, pods_unready=False, protection=told)
+    return new == ready and not (new.cluster_name or new.pods)
 
 
 def _concerned(old: Source, new: Source) -> Callable[[ImportKey], bool] | None:

@@ -61,6 +61,30 @@ class Stepwise(View[K, V]):
             self.engine.step_size = 1
 
 
+class Deferring(View[K, V]):
+    """A view that hides a change if `can_wait(old, new)` is true, and calls `deferred(key)` in its place."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        name: str,
+        source: Collection[K, V],
+        can_wait: Callable[[V, V], bool],
+        deferred: Callable[[K], None],
+    ) -> None:
+        super().__init__(engine, name, source, can_wait)
+        self._deferred = deferred
+
+    def _changed(self, key: K, old: V | None, new: V | None) -> None:
+        if old is None or new is None or not self._same_part(old, new):
+            self._announce(key, old, new)
+        else:
+            self.dirty[key] = None  # by its run, the earlier collections have all changes of this batch
+
+    def run(self, key: K) -> None:
+        self._deferred(key)
+
+
 class AfterSteps(Union[K, V]):
     """The records of *source*, which change here only with the last step. Make it after each `Stepwise`."""
 

@@ -213,6 +213,10 @@ class Glance(Context):
 
     __slots__ = ()
 
+    def __init__(self, owner: Collection[Any, Any], key: Any = None) -> None:
+        super().__init__(owner)
+        self._key = key
+
     def get(self, table: Collection[K, V], key: K) -> V | None:
         return table.values.get(key)
 

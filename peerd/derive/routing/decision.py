@@ -102,7 +102,7 @@ class Routing:
             exports=exports,
             steering=steering,
             serving=self._serving,
-            rank=self._usable_rank,
+            rank=self.usable_rank,
             places=places,
         )
         self._own = engine.memo("our own part in names", self._compute_local_state)
@@ -210,7 +210,7 @@ class Routing:
             return Route(Reason.STANDBY, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED and not (stays and imported.health.is_returning):
-            reason = Reason.NETWORK_POLICY if rank == BLOCKED else _fault_of(imported) or reason
+            reason = Reason.NETWORK_POLICY if rank == BLOCKED else fault_of(imported) or reason
         has_better = rank != BEST and self._has_better(ctx, imported, key, rank, ranks)
         # Only the Pods that ztunnels can call are counted by port.
         may_differ = (has_better or self._is_addon) and ranks is self.ranks
@@ -228,7 +228,7 @@ class Routing:
         loses_policy = self.waypoints and self.waypoints.loses_policy(ctx, imported, key)
         return Reason.OTHER_POLICIES if loses_policy else None
 
-    def _usable_rank(self, ctx: Context, imported: Import, key: str) -> int | None:
+    def usable_rank(self, ctx: Context, imported: Import, key: str) -> int | None:
         """Return a peer's health rank, or None if it can get no calls of the hostname *key* at all."""
         if imported.is_closed(key) or imported.lacks_route(key) or imported.refusal:
             return None
@@ -489,7 +489,7 @@ def _to_routed_pods(imported: Import, key: str, route: Route) -> Route:
     return route
 
 
-def _fault_of(imported: Import) -> Reason | None:
+def fault_of(imported: Import) -> Reason | None:
     """Return the reason that describes a peer's bad health, such as UNREACHABLE; None if it is healthy."""
     origin = imported.origin
     if not imported.is_direct and origin.gateway_health < origin.service_health == Health.FAILING:

@@ -14,6 +14,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
 from peerd.derive.routing.assignment import LoadAssignment
+from peerd.derive.routing.decision import fault_of
 from peerd.derive.routing.real_shares import weights_for_caller
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
@@ -24,6 +25,7 @@ from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Effect, Reason, Rout
 from peerd.model.troubles import CallState, Trouble
 
 _OF_STEERING = frozenset({Reason.STANDBY, Reason.NO_WEIGHT, Reason.FEW_READY})
+_OF_HEALTHY_PEERS = _OF_STEERING | {Reason.SERVING, Reason.DRAINED, Reason.FARTHER}
 
 
 class ServedNames:
@@ -52,6 +54,7 @@ class ServedNames:
         self._cluster = given.settings.cluster_id
         self._names = given.global_services.names.values
         self._definitions = given.global_services.definitions.values
+        self._newest = given.global_services.accepted.newest
         self._imports = given.global_services.imports.values
         self._exports = tables.exports.table.values
         self._hostnames = given.hostnames.table.values
@@ -147,6 +150,7 @@ class ServedNames:
             return None
         unusual, plan = self._unusual.get(key, ()), self._plans.get(key)
         routes = {each.peer: each.route for each in unusual}
+        routes |= self._waiting_routes(definitions, routes)
         clusters = (*self._own(key, name), *sorted(self._peer(to) for to in definitions if to.peer))
         export = self._exports.get(f"{name.namespace}/{name.name}")
         fractions = assignment.fractions if (assignment := self._assignments.get(key)) else {}
@@ -180,6 +184,32 @@ class ServedNames:
             not_compared=compared.not_compared,
         )
 
+    def _waiting_routes(
+        self, definitions: Sequence[Definition], routes: Mapping[str, Route]
+    ) -> Iterator[tuple[str, Route]]:
+        """Yield each link whose import waits for its turn, with its present share and its newest health."""
+        for to in definitions:
+            imported, route = (
+                self._imports.get((to.peer, f"{to.namespace}/{to.name}")),
+                routes.get(to.peer, USUAL),
+            )
+            if imported is None or (newest := self._newest(imported)) == imported:
+                continue
+            reason = fault_of(newest)
+            if route.reason in {fault_of(imported), Reason.NO_ENDPOINTS} and count_healthy(
+                newest.service.capacity
+            ):
+                usual = Reason.SERVING if newest.origin.share == WHOLE else Reason.DRAINED
+                is_back = reason in {None, Reason.RECOVERING}
+                reason = (usual if route.is_called else Reason.RECOVERING) if is_back else reason
+            elif route.reason not in _OF_HEALTHY_PEERS or newest.health.is_returning:
+                continue
+            if reason:
+                yield (
+                    to.peer,
+                    msgspec.structs.replace(route, reason=reason, share=route.share * route.is_called),
+                )
+
     def _stages(self, key: str) -> dict[str, tuple[Route, ...]]:
         """Return by link the routes that a name's clusters had before the last rule, in their order."""
         if assignment := self._assignments.get(key):
@@ -196,6 +226,7 @@ class ServedNames:
     def _peer(self, definition: Definition) -> ServingCluster:
         """Return a peer that exports a hostname, with its count of healthy endpoints and its staleness."""
         accepted = self._imports.get((definition.peer, f"{definition.namespace}/{definition.name}"))
+        accepted = accepted and self._newest(accepted)
         return ServingCluster(
             cluster=definition.cluster,
             gateway=definition.peer,

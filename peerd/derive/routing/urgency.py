@@ -1,115 +1,197 @@
-"""Estimates whether the newest health of its peers must reach a service at once (decision D118).
+"""Judges whether the newest state of its peers must reach a service at once (decision D118).
 
-It compares the clusters that get a name's calls now with those that would, by ranks of health alone. That
-takes a small part of the time that deriving the name does. A mistake changes only when a change arrives.
+It compares the clusters that get a name's calls now with those that would, by their ranks. That takes a small
+part of the time that deriving the name does. tests/unit/derive/test_urgency.py holds it to real routing.
 
 For example, west and north each have two Pods of a service, and this cluster has none:
 
-| what happens                                    | urgency       |
-| ----------------------------------------------- | ------------- |
-| west fails                                      | FAILING_CALLS |
-| west returns                                    | MOVE          |
-| west returns with five Pods, or north has none  | FAILING_CALLS |
-| west becomes stable, and already has its calls  | NO_MOVE       |
-| both fail                                       | NO_MOVE       |
+| what happens                                          | reaches the service |
+| ----------------------------------------------------- | ------------------- |
+| west fails                                            | at once             |
+| west or its waypoint returns                          | in its turn         |
+| west returns with five Pods, or north is drained      | at once             |
+| west becomes stable, and already has its calls        | in its turn         |
+| both die                                              | at once             |
+| both fail because their gateways are short of CPU     | in its turn         |
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.imports.waiting_health import ImportKey, Urgency, WaitingHealth
+from peerd.derive.imports.waiting_imports import ImportKey, WaitingImports
 from peerd.derive.incremental.tables import Context, Glance
-from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.ranks import DRAINED, FAILING, FLAPPING, LOSSY, is_needed, rank_of
-from peerd.model.federation import count_healthy
+from peerd.derive.routing.tables import RoutingTables
+from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.routing import MOST_COMPARED_CLUSTERS
+from peerd.model.work_budget import SlowGateways
+
+_NO_PATH = FAILING + 2  # worse than each rank
 
 
 class _Peer(NamedTuple):
-    """One peer of a name."""
+    """A peer that has ready Pods for a name."""
 
+    imported: Import
+    rank: int
     pods: int
-    before: int  # its rank in the derived import
-    after: int  # and by the newest health
     may_follow: bool
 
     @property
     def works(self) -> bool:
-        """Whether it answers well, or may be about to."""
-        return self.after < LOSSY or self.after == DRAINED or (self.may_follow and self.after == FAILING)
+        """Whether its calls can stay: it answers well and is not drained, or may be about to answer."""
+        return self.rank < LOSSY or (self.may_follow and self.rank == FAILING)
 
     @property
-    def is_reliable(self) -> bool:
-        """Whether calls may move to it at once. They would soon leave a peer that flaps or will fail."""
-        return self.after < FAILING and self.after != FLAPPING and not self.may_follow
+    def answers(self) -> bool:
+        """Whether it answers, and is not about to fail together with another peer."""
+        return self.rank < FAILING and not self.may_follow
+
+
+_Peers = Mapping[str, _Peer]  # by link
+
+
+class _Ours(NamedTuple):
+    """What this cluster has for a name."""
+
+    pods: int
+    min_ready: int
+    export: FederatedService | None
+    has_place_rules: bool  # some requests may be bound to one cluster or zone
 
 
 class Urgencies:
-    """*has_entries* says whether a name has WorkloadEntries. These must follow a failure at once."""
+    """The judge of `WaitingImports`. *assignments* is empty in other modes than addon."""
 
-    def __init__(self, names: GlobalServices, routing: Routing, has_entries: Callable[[str], bool]) -> None:
-        self._names, self._routing, self._has_entries = names, routing, has_entries
+    def __init__(
+        self,
+        names: GlobalServices,
+        tables: RoutingTables,
+        assignments: Mapping[str, LoadAssignment],
+        slow_gateways: SlowGateways,
+    ) -> None:
+        self._names, self._tables, self._routing = names, tables, tables.routing
+        self._assignments, self._slow_gateways = assignments, slow_gateways
         self._ctx: Context = Glance(names.imports)
 
-    def start(self, waiting: WaitingHealth) -> None:
-        """Judge the services of *waiting*, and again whenever their Pods change in any cluster."""
+    def start(self, waiting: WaitingImports) -> None:
+        """Judge the services of *waiting*, and again whenever anything changes that a verdict rests on."""
         waiting.start(self._of)
-        self._names.offers.listen(lambda key, _old, _new: waiting.reconsider(key[1]))
         self._routing.follow_local_pods(waiting.reconsider)
+        self._tables.steering.table.listen(lambda _key, _old, new: new and waiting.reconsider(new.service))
+        for table in filter(None, (self._names.offers, self._routing.ranks.blocked)):
+            table.listen(lambda key, _old, _new: waiting.reconsider(key[1]))
 
-    def _of(self, key: ImportKey) -> Urgency:
-        """Return the highest urgency among the names of an import."""
-        imported, names = self._names.imports.values.get(key), self._names
+    def _of(self, key: ImportKey) -> set[str] | None:
+        """Return the links that the change of an import's names concerns, or None if one cannot wait."""
+        imported, names, links = self._names.imports.values.get(key), self._names, set[str]()
         if imported is None or imported.service.protection.routed_hosts:
-            return Urgency.FAILING_CALLS
-        hosts = names.all_keys(self._ctx, imported, names.taken_over.values.get(key))
-        return max((self._of_name(key[1], host) for host in hosts), default=Urgency.NO_MOVE)
-
-    def _of_name(self, service: str, key: str) -> Urgency:
-        ctx = self._ctx
-        if len(ctx.find(self._names.definitions, key)) > MOST_COMPARED_CLUSTERS:
-            return Urgency.FAILING_CALLS
-        if (plan := self._routing.ports.table.values.get(key)) and plan.differs:
-            return Urgency.FAILING_CALLS  # ranks alone do not tell who serves each port
-        peers = [peer for to in self._names.imports_of(ctx, key) if (peer := self._peer(to, key))]
-        if self._has_entries(key) and any(peer.after > peer.before for peer in peers):
-            return Urgency.FAILING_CALLS
-        local, min_ready = self._routing.local_pods(ctx, service, key), self._routing.min_ready(ctx, key)
-        before = _called(peers, [peer.before for peer in peers], local, min_ready)
-        after = _called(peers, [peer.after for peer in peers], local, min_ready)
-        if before == after or not (local or any(peers[at].after < FAILING for at in after)):
-            return Urgency.NO_MOVE
-        leaves_fault = any(not peers[at].works for at in before - after)
-        if leaves_fault and (local or any(peers[at].is_reliable for at in after)):
-            return Urgency.FAILING_CALLS
-        working = local + sum(peers[at].pods for at in before if peers[at].works)
-        returning = sum(peers[at].pods for at in after - before if peers[at].is_reliable)
-        return (
-            Urgency.FAILING_CALLS
-            if returning and is_needed(LOSSY, returning, working, min_ready)
-            else Urgency.MOVE
-        )
-
-    def _peer(self, imported: Import, key: str) -> _Peer | None:
-        """Return None for a peer that gets no calls by the name *key*, whatever its health is."""
-        newest, may_follow = self._names.accepted.newest(imported)
-        ranks = self._routing.ranks
-        before, after = (rank_of(ranks.judged(self._ctx, to)) for to in (imported, newest))
-        if before is None or after is None or imported.refusal or imported.is_closed(key):
             return None
-        pods = count_healthy(imported.service.capacity) or count_healthy(imported.service.sidecars)
-        return _Peer(pods, before, after, may_follow) if pods else None
+        for host in names.all_keys(self._ctx, imported, names.taken_over.values.get(key)):
+            if (called := self._of_name(key[1], host)) is None:
+                return None
+            links |= called
+        return links
+
+    def _of_name(self, service: str, key: str) -> set[str] | None:
+        ctx, routing, accepted = self._ctx, self._routing, self._names.accepted
+        if len(ctx.find(self._names.definitions, key)) > MOST_COMPARED_CLUSTERS:
+            return None
+        if (plan := routing.ports.table.values.get(key)) and plan.differs:
+            return None  # ranks alone do not tell who serves each port
+        imports = self._names.imports_of(ctx, key)
+        old, new = self._peers(imports, key), self._peers([accepted.newest(to) for to in imports], key)
+        name = assignment.name if (assignment := self._assignments.get(key)) else None
+        if name and name.has_entries and any(to.rank > old.get(link, to).rank for link, to in new.items()):
+            return None  # WorkloadEntries must follow a failure at once
+        ours = _Ours(
+            routing.local_pods(ctx, service, key),
+            routing.min_ready(ctx, key),
+            self._tables.exports.table.values.get(service),
+            name is not None and any(rule.areas for rule in name.traffic_rules or name.attached_rules),
+        )
+        slow = self._slow_gateways()
+        for links in self._callable(service, key, {**old, **new}):
+            before, after = ({link: to for link, to in each.items() if link in links} for each in (old, new))
+            if _cannot_wait(before, after, ours, slow):
+                return None
+        called = _called(new, ours)
+        return set(new) if called == _called(old, ours) else called  # a slow peer's reason soon changes again
+
+    def _peers(self, imports: list[Import], key: str) -> _Peers:
+        """Return those of the *imports* that can get calls by the name *key*, if their health allows."""
+        peers = {}
+        for to in imports:
+            rank, link = rank_of(self._routing.ranks.judged(self._ctx, to)), to.origin.peer
+            pods = count_healthy(to.service.capacity) or count_healthy(to.service.sidecars)
+            if pods and rank is not None and not to.refusal and not to.is_closed(key):
+                peers[link] = _Peer(to, rank, pods, self._names.accepted.may_follow(link))
+        return peers
+
+    def _callable(self, service: str, key: str, peers: _Peers) -> Iterator[set[str]]:
+        """Yield the links of all *peers*, and those that remain for callers who can use only some."""
+        ctx, routing = self._ctx, self._routing
+        yield set(peers)
+        usable = {
+            link for link, to in peers.items() if routing.usable_rank(ctx, to.imported, key) is not None
+        }
+        if len(usable) < len(peers):
+            yield usable
+        guarded = {link for link, to in peers.items() if to.imported.replaces_waypoint}
+        if 0 < len(guarded) < len(peers) and routing.skips_waypoint(ctx, service, key):
+            yield guarded
 
 
-def _called(peers: Sequence[_Peer], ranks: Sequence[int], local: int, min_ready: int) -> set[int]:
-    """Return the positions of the *peers* that get calls if they have these *ranks*."""
-    called, healthier = set[int](), local
-    for rank in sorted(set(ranks)):
-        positions = [at for at, own in enumerate(ranks) if own == rank]
-        pods = sum(peers[at].pods for at in positions)
-        if not rank or not healthier or is_needed(rank, pods, healthier, min_ready):
-            called.update(positions)
+def _cannot_wait(old: _Peers, new: _Peers, ours: _Ours, slow: frozenset[str]) -> bool:
+    before, after = _called(old, ours), _called(new, ours)
+    was, now = _fault(old, ours), _fault(new, ours)
+    if was != now and (before == after or not before or now >= FAILING):
+        # All calls fail, or work again, and statuses must say so. Work would only slow a gateway further.
+        return not before or max(was, now) < FAILING or slow.isdisjoint(after)
+    left = {link for link in before - after if link not in new or not new[link].works}
+    steady = {link for link in after if new[link].answers and new[link].rank != FLAPPING}
+    if left and (ours.pods or steady):
+        return True
+    # Two gateways that are short of CPU time would hand the calls back and forth, each time for all Services.
+    overloaded = {link for link in slow if link in new and new[link].rank == FAILING}
+    if left - overloaded and any(new[link].answers for link in after):
+        return True
+    working = [new[link] for link in before if link in new and new[link].works]
+    returning = [new[link] for link in steady - before]
+    return bool(returning) and _are_needed(returning, working, ours)
+
+
+def _are_needed(returning: list[_Peer], working: list[_Peer], ours: _Ours) -> bool:
+    """Return whether the *working* Pods are too few, or lack a port or a subset that the *returning* have."""
+    pods = ours.pods + sum(to.pods for to in working)
+    if ours.has_place_rules or is_needed(LOSSY, sum(to.pods for to in returning), pods, ours.min_ready):
+        return True
+    if ours.pods and ours.export is None:
+        return False
+    present = [to.imported.service for to in working] + ([ours.export] if ours.pods and ours.export else [])
+    served = set[object]().union(*map(_parts, present))
+    return any(not _parts(to.imported.service) <= served for to in returning)
+
+
+def _parts(service: FederatedService) -> set[object]:
+    return {*service.served_ports, *(group.labels for group in service.groups.groups)}
+
+
+def _fault(peers: _Peers, ours: _Ours) -> int:
+    """Return the best rank of a name if all its clusters have a fault. Otherwise the result is DRAINED."""
+    return DRAINED if ours.pods else max(DRAINED, min((to.rank for to in peers.values()), default=_NO_PATH))
+
+
+def _called(peers: _Peers, ours: _Ours) -> set[str]:
+    """Return the links of the *peers* that get calls, unless steering chooses among them."""
+    called, healthier = set[str](), ours.pods
+    for rank in sorted({to.rank for to in peers.values()}):
+        links = [link for link, to in peers.items() if to.rank == rank]
+        pods = sum(peers[link].pods for link in links)
+        if not rank or not healthier or is_needed(rank, pods, healthier, ours.min_ready):
+            called.update(links)
         healthier += pods
     return called

@@ -9,7 +9,7 @@ the one with the Lease stores which counts stand at 4. A count that differs from
 after a minute. That repeats a renewal only if it could not be stored, or if that replica saw no cause for it.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from math import inf
 from typing import Generic, TypeVar
@@ -62,9 +62,12 @@ class _Renewal:
 
 
 class RenewalCounts(Generic[_Key]):
-    """Times the steps of all renewals. Times are monotonic seconds."""
+    """Times the steps of all renewals. *links* names the peers that a renewal loads. Times are monotonic."""
 
-    def __init__(self, budget: WorkBudget) -> None:
+    def __init__(
+        self, budget: WorkBudget, links: Callable[[_Key], Collection[str]] = lambda _key: ()
+    ) -> None:
+        self._links = links
         self._budget, self._work = budget, Work(RENEWED_NAMES)
         self._counts: dict[_Key, _Renewal] = {}
         self._stored: frozenset[_Key] = frozenset()
@@ -110,9 +113,9 @@ class RenewalCounts(Generic[_Key]):
                 (stepped if renewal.is_urgent or renewal.parts != renewal.end else waiting).append(key)
             elif due == inf and not renewal.parts and now >= renewal.stepped + _TURN_SECONDS:
                 del self._counts[key]
-        granted = self._budget.take(self._work, len(waiting), now)
-        self._asked_at = now if granted < len(waiting) else -inf
-        stepped += waiting[:granted]
+        granted = self._budget.choose(self._work, {key: self._links(key) for key in waiting}, now)
+        self._asked_at = now if len(granted) < len(waiting) else -inf
+        stepped += granted
         for key in stepped:
             self._counts[key].step(now)
         return stepped

@@ -75,7 +75,7 @@ class DeadConnections:
         self._clock, self._exports, self._emit = clock, exports, emit
         self._pools: dict[_Key, _Pool] = {}
         self._removed_at: dict[_Key, float] = {}
-        self._counts = RenewalCounts[_Key](budget)
+        self._counts = RenewalCounts[_Key](budget, self._links_of)
         self._has_read_store = False
         self._replicas: dict[str, ReplicaState] = {}  # of our gateway
         self._busy_since: dict[str, float] = {}
@@ -223,6 +223,9 @@ class DeadConnections:
             names += self._exports.renew_connections(DRAIN_NOTICE_SECONDS, is_urgent=is_urgent)
         self._report(OWN_GATEWAY, cause, names)
         return names
+
+    def _links_of(self, key: _Key) -> tuple[str, ...]:
+        return (self._pools[key].gateway,) if key in self._pools else ()
 
     def _pools_of(self, gateway: str, *, opened_before: float = inf) -> list[_Key]:
         return [key for key, to in self._pools.items() if to.gateway == gateway and to.since < opened_before]

@@ -280,7 +280,7 @@ groups:
       - alert: PeerdLimit
         expr: |-
           sum by (cluster, limit) (increase(
-            peerd_limit_hits_total{limit!~"merge_window|slice|new_services_seconds|reweighted_services|unfinished_peer_changes|returning_names|health_reasons|renewed_names|status_rewrites|fault_rewrites|slow_probes_seconds|prompt_statuses|first_status_seconds|kube_writes|object_writes|events|events_per_object|probes|probed_addresses|measured_paths|connection_renewals|probed_peers|probed_services|gateway_probes|probe_connections|token_reviews_at_once|peer_dials|peer_syncs|peer_probes|peer_changes|peer_round|peer_frame_bytes|snapshot_pause|shared_traffic_pause|handshake_rate|large_request_bytes|caller_request_bytes|first_answer_bytes|response_bytes|status_names|status_message_characters|view_neighbours|changes|change_names"}[5m]
+            peerd_limit_hits_total{limit!~"merge_window|slice|new_services_seconds|reweighted_services|unfinished_peer_changes|returning_names|renewed_names|status_rewrites|fault_rewrites|slow_probes_seconds|prompt_statuses|first_status_seconds|kube_writes|object_writes|events|events_per_object|probes|probed_addresses|measured_paths|connection_renewals|probed_peers|probed_services|gateway_probes|probe_connections|token_reviews_at_once|peer_dials|peer_syncs|peer_probes|peer_changes|peer_round|peer_frame_bytes|snapshot_pause|shared_traffic_pause|handshake_rate|large_request_bytes|caller_request_bytes|first_answer_bytes|response_bytes|status_names|status_message_characters|view_neighbours|changes|change_names"}[5m]
           )) > 0
         for: 10m
         labels: {severity: warning}
