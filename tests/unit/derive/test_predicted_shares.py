@@ -7,19 +7,20 @@ from peerd.model.address import Locality, Scope
 from peerd.model.routing import Reason
 from tests.support.builders import attached
 from tests.support.builders.drafts import ANY, running_gateway
-from tests.support.builders.kube_objects import GLOBAL
+from tests.support.builders.kube_objects import GLOBAL, kube_object
 from tests.support.reported import Reported
 from tests.support.rigs.addon import (
     BY_RULE,
     GUARDED,
     ORDINARY,
+    PROFILE,
     mesh_of,
     ours,
     twin,
     with_sidecars,
 )
 from tests.support.rigs.announcements import announce
-from tests.support.rigs.clusters import config_map, node, put_all, remote_gateway, service, system
+from tests.support.rigs.clusters import config_map, node, put_all, remote_gateway, service, sidecar, system
 from tests.support.rigs.routing import ADDRESSES, HOST, SERVICE, Mesh, change, notes, pods, scale
 
 CLOSE = {"networking.istio.io/traffic-distribution": "PreferClose"}
@@ -155,3 +156,33 @@ def test_a_subset_of_a_standby_is_reported_only_once_it_has_a_share(weight, warn
     own = ours(GUARDED, annotations=notes(failover="west")), *pods("east")
     mesh = mesh_of(*own, *put_all(*attached.waypoint(), rule(subsets=subsets), virtual))
     assert ("SubsetGetsNoCalls" in mesh.east.codes(SERVICE)) == warns
+
+
+@pytest.mark.parametrize("own_pods", [0, 2])
+def test_a_backend_whose_own_waypoint_is_down_is_still_served_by_its_pods(own_pods):
+    gateway, *_ = attached.waypoint()
+    gateway["metadata"]["name"] = "down"
+    gateway["status"]["addresses"][0]["value"] = "down.shop.svc.cluster.local"
+    mesh = routed_to({"twin": 1}, *pods("east", own_pods), *put_all(gateway), service("down", ports=(15008,)))
+    mesh.east.apply([twin(BY_RULE | {"istio.io/use-waypoint": "down"})])
+    change(mesh, "west", twin(GUARDED), *put_all(*attached.waypoint()))
+    (clusters,) = served_by(mesh)
+    assert ("this cluster" in clusters) == bool(own_pods)
+
+
+def test_a_share_that_is_rounded_away_is_no_missed_standby_if_envoys_may_not_call_the_peer():
+    settings = f"serviceSettings: [{{settings: {{clusterLocal: true}}, hosts: [{ORDINARY}]}}]"
+    own = ours(GUARDED, annotations=notes(weights="east=999,west=1")), sidecar("old", "reviews", "10.7.0.1")
+    mesh = mesh_of(*own, *put_all(*attached.waypoint(), rule(trafficPolicy=OUTLIERS)), global_names=False)
+    assert Reported("NoFailoverOnErrors", "rounded to 0") in mesh.east.problems(SERVICE)
+    mesh.east.apply([config_map(PROFILE + settings)])
+    assert "NoFailoverOnErrors" not in mesh.east.codes(SERVICE)
+
+
+def test_a_name_stays_here_if_our_gateway_admits_chosen_clusters_and_cannot_tell_our_callers():
+    mesh = mesh_of(ours(GLOBAL, annotations=ANY), *pods("east", 1), *put_all(*running_gateway()))
+    assert mesh.percent(HOST) != {"east": 100}
+    labels, importers = {"topology.istio.io/network": "east"}, notes(importers="west")
+    mesh.east.apply(put_all(kube_object("Namespace", "istio-system", labels=labels, annotations=importers)))
+    assert mesh.percent(HOST) == {"east": 100}
+    assert Reported("GlobalNameStaysHere", "only chosen clusters") in mesh.east.problems(SERVICE)

@@ -238,3 +238,16 @@ def test_a_peer_on_our_network_counts_once_in_envoys_beside_a_subset_of_our_clus
     assert mesh.of_envoys() == {"west": 2}
     mesh.east.apply([CLUSTER_LOCAL])
     assert mesh.of_envoys() == {}
+
+
+def test_a_near_peer_replaces_no_far_one_whose_sidecars_need_its_bridge():
+    mesh, bridged = in_west(), ours(annotations=CLOSE | notes(bridge="*"))
+    change(
+        mesh,
+        "north",
+        *gateway_with_hop(),
+        bridged,
+        *pods("north", ready=False),
+        sidecar("old", "reviews", "10.7.0.1"),
+    )
+    assert mesh.of_envoys(sidecar=True).keys() >= {"north"}

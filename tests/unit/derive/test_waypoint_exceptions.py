@@ -7,6 +7,7 @@ from peerd.model.mode import RunMode
 from tests.support.builders import databases
 from tests.support.builders.attached import (
     HOST,
+    HTTP,
     ORDINARY,
     SERVER,
     TO_ENTRY,
@@ -15,6 +16,7 @@ from tests.support.builders.attached import (
     attached,
     labelled,
     policy,
+    route,
     to,
     waypoint,
 )
@@ -22,7 +24,9 @@ from tests.support.builders.kube_objects import kube_object, namespace, pod, ser
 from tests.support.rigs.clusters import Cluster, eastwest_gateway, system
 from tests.support.rigs.hop import hop_of_addon
 from tests.support.rigs.two_waypoints import (
+    BOUND,
     DENY,
+    GLOBAL,
     OTHER_DENY,
     SERVICE,
     calls_peer,
@@ -202,3 +206,33 @@ def test_an_ingress_that_is_shutting_down_is_not_reported(metadata, is_reported)
     door = pod("door", "door", "10.8.0.1", namespace="edge", ambient=False, ports=ports)
     door["metadata"] |= metadata
     assert ("IngressLacksLabel" in linked([door])[0].codes("Namespace/edge")) == is_reported
+
+
+def test_a_takeover_of_a_headless_service_closes_both_names_if_peers_would_skip_the_pods_waypoint():
+    labels = GLOBAL | BOUND | {"solo.io/service-scope": "global-only"}
+    headless = service("reviews", labels, ports=[HTTP], clusterIP="None")
+    trees = waypoint(traffic="all")[0], headless, labelled(SERVER, BOUND), policy(TO_SERVICE)
+    of_pods = attached("Gateway", "pods", **waypoint()[0]["spec"])
+    of_pods = labelled(of_pods, {"istio.io/waypoint-for": "workload"})
+    of_pods["status"] = {"addresses": [{"type": "IPAddress", "value": "10.96.9.9"}]}
+    guard = policy(TO_WAYPOINT | {"name": "pods"}, name="of-pods")
+    west = owner(*trees, of_pods, guard, labelled(SERVER, {"istio.io/use-waypoint": "pods"}))
+    assert closed(west) == {HOST, ORDINARY}
+
+
+@pytest.mark.parametrize("sends_digests", [True, False])
+def test_a_peer_with_other_policies_never_counts_as_equal_to_a_waypoint_without_any(sends_digests):
+    east, _ = linked([], [DENY], sends_digests=sends_digests)
+    assert not calls_peer(east)
+
+
+def test_a_gateway_on_a_service_without_a_selector_runs_on_no_pod():
+    by_hand = attached(
+        "Gateway", "public", "edge", addresses=[{"type": "Hostname", "value": "door.edge.svc.cluster.local"}]
+    )
+    door = pod("door", "door", "10.8.0.1", namespace="edge", ambient=False, ports={"http-envoy-prom": 15090})
+    routes = by_hand, route(parents=[{"name": "public", "namespace": "edge"}])
+    east, _ = linked([door, *routes, service("door", namespace="edge")])
+    assert "IngressMissesPeers" in east.codes(SERVICE)
+    write(east, service("door", namespace="edge", selector={}))
+    assert "IngressMissesPeers" not in east.codes(SERVICE)
