@@ -74,21 +74,21 @@ from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault, keyed
 from peerd.derive.routing.assignment import LoadAssignment
-from peerd.derive.routing.backend_steering import BackendSteering
-from peerd.derive.routing.backends import Backends, SubsetStatus
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
 from peerd.derive.routing.istiod_hop_routes import IstiodHopRoutes
-from peerd.derive.routing.left_out_peers import LeftOutPeers
-from peerd.derive.routing.name_status import NameStatus
-from peerd.derive.routing.nearest_clusters import NearestClusters
 from peerd.derive.routing.probe_targets import ProbeTargets
-from peerd.derive.routing.refused_requests import RefusedRequests
-from peerd.derive.routing.served_names import ServedNames
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName, affected_by_links, by_link, unusual_routes
 from peerd.derive.routing.urgency import Urgencies
 from peerd.derive.routing.weights import Weights
+from peerd.derive.routing_reports.backend_steering import BackendSteering
+from peerd.derive.routing_reports.backends import Backends, SubsetStatus
+from peerd.derive.routing_reports.left_out_peers import LeftOutPeers
+from peerd.derive.routing_reports.name_status import NameStatus
+from peerd.derive.routing_reports.nearest_clusters import NearestClusters
+from peerd.derive.routing_reports.refused_requests import RefusedRequests
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.derive.subsets.assignments import SubsetAssignments
 from peerd.derive.subsets.clusters import clusters_of_subsets
 from peerd.derive.subsets.envoy_shares import EnvoyShares

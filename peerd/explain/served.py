@@ -6,7 +6,7 @@ from functools import cache, partial
 import msgspec
 
 from peerd.derive.local.pod_facts import pod_uid
-from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.explain.facts import Call, Served, Share
 from peerd.explain.hostnames import expansions, object_of, service_of
 from peerd.explain.records import Records, key_of

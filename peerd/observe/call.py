@@ -1,6 +1,6 @@
 """`/debug/call`: the part of the served resources that decides one call, for `peerd explain`."""
 
-from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.explain.facts import Call, LinkStatus, Served
 from peerd.explain.served import collect
 from peerd.model.federation import DEFAULT_DOMAIN, Trust

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.limits import DIFFERENCES_PAGE, STATUS_NAMES, hit
 from peerd.model.differences import NotCompared
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from peerd import limits
-from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.federation import ServedName
 
 

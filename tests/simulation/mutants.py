@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[2]
 PROTOCOLS = "protocols"  # the simulation judges these mutants, and unit tests those of the other areas
 AREAS = {
     "waypoints": ("derive/attachments/*.py", "derive/*/*waypoint*.py"),
-    "routing": ("derive/routing/*.py",),
+    "routing": ("derive/routing/*.py", "derive/routing_reports/*.py"),
     "shares": ("derive/subsets/*.py", "derive/local_weights/*.py"),
     "mirrors": ("derive/mirrors/*.py",),
     "policy": ("derive/policy/*.py",),

@@ -36,10 +36,10 @@ from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.load_assignments import LoadAssignments
 from peerd.derive.routing.local_gateway import LocalGateway
-from peerd.derive.routing.lost_shares import LostShares
-from peerd.derive.routing.standby_load import StandbyLoad
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import Weights
+from peerd.derive.routing_reports.lost_shares import LostShares
+from peerd.derive.routing_reports.standby_load import StandbyLoad
 from peerd.derive.subsets.assignments import SubsetAssignments
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic

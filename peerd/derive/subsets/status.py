@@ -12,7 +12,7 @@ from peerd.derive.gateways.own_gateway import GatewayFault
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.network.inbound import FIELD
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.routing.backends import SubsetStatus
+from peerd.derive.routing_reports.backends import SubsetStatus
 from peerd.derive.subsets.obstacles import routes_to_subsets
 from peerd.derive.subsets.records import Obstacle, PeerMembers, SubsetAssignment
 from peerd.model.diagnostic import Diagnostic

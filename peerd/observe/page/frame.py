@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from hashlib import sha256
 from urllib.parse import quote
 
-from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.diagnostic import Level
 from peerd.observe.debug import Snapshot
 from peerd.observe.page.history import Change

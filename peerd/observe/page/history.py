@@ -4,7 +4,7 @@ from collections import defaultdict, deque
 from heapq import merge
 
 from peerd.derive.commit import Commit
-from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.limits import CHANGE_NAMES, CHANGES, hit
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Level

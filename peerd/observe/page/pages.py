@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 
 from peerd.derive.local.pod_facts import PodFacts
-from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.kube.meta import ObjectKey
 from peerd.observe.call import served_for
 from peerd.observe.debug import Snapshot

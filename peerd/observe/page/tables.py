@@ -5,7 +5,7 @@ from functools import partial
 from operator import attrgetter
 
 from peerd.derive.names.scope import sharing_label
-from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.limits import PAGE_NAMES, STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName, ServingCluster
