@@ -1,6 +1,7 @@
 """A release adds a port for metrics in west: first to a canary, then to all its Pods. Then west is drained.
 
 East and west have two Pods each, and north has none. A Pod answers with its cluster's context and its name.
+The first target port is a number. With a name, any rollout can lose a call (docs/reference/guarantees.md).
 """
 
 import time
@@ -15,7 +16,7 @@ RELEASE = "release"
 OLD, NEW = ("old-1", "old-2"), ("new-1", "new-2")
 _SECONDS = 20  # for which each state takes calls
 _PORTS = [
-    {"name": "http", "port": 80, "targetPort": "web"},
+    {"name": "http", "port": 80, "targetPort": 8080},
     {"name": "http-metrics", "port": 9090, "targetPort": "metrics"},
 ]
 _PROBE = {"tcpSocket": {"port": 8080}, "periodSeconds": 2, "timeoutSeconds": 5, "failureThreshold": 6}
