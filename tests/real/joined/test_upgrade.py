@@ -84,11 +84,11 @@ def test_no_call_fails_in_the_upgrade_to_mirrors_and_on_the_way_back(apart, tmp_
     with streaming(team.usual_calls()) as streams:
         assert all(map(_has_entries, team.callers))
         with streams.step("the upgrade"):
-            team.join(section=(PAGE, "Upgrade to mirrors"))
+            team.join(section=("CHANGELOG.md", "Upgrade to mirrors"))
             until(lambda: not any(map(_has_entries, team.callers)), "the entries are gone", pause=3)
             time.sleep(5)
         with streams.step("the way back"):
-            (text,) = commands(PAGE, "Go back to a release without mirrors")
+            (text,) = commands("CHANGELOG.md", "Go back to a release without mirrors")
             at_once(lambda role: team.run(text.replace("context east", f"context {role}")), ROLES)
             at_once(lambda cluster: cluster.settle(istiod(cluster)), team.clusters)
         assert all(map(_has_entries, team.callers))

@@ -14,6 +14,7 @@ ROOT = Path(__file__).parents[3]
 _GUIDES = ("start/*.md", "apps/*.md", "platform/*.md", "optional/*.md", "internals/by-hand.md")
 PAGES = (
     "README.md",
+    "CHANGELOG.md",
     *(str(page.relative_to(ROOT)) for each in _GUIDES for page in ROOT.glob(f"docs/{each}")),
 )
 _NO_COMMANDS = {"yaml", "text", "ini", "toml", "python", "json"}
@@ -114,8 +115,8 @@ RUN_BY = {
         "docs/platform/certificates.md",
         "Replace the root of a joined mesh",
     ): "tests/real/joined/test_certificates.py",
-    ("docs/platform/upgrade.md", "Upgrade to mirrors"): "tests/real/joined/test_upgrade.py",
-    ("docs/platform/upgrade.md", "Go back to a release without mirrors"): "tests/real/joined/test_upgrade.py",
+    ("CHANGELOG.md", "Upgrade to mirrors"): "tests/real/joined/test_upgrade.py",
+    ("CHANGELOG.md", "Go back to a release without mirrors"): "tests/real/joined/test_upgrade.py",
     ("docs/platform/mirrors.md", "See that it is local"): "tests/integration/test_mirrors.py",
     ("docs/platform/mirrors.md", "Replace the token and the key"): "tests/integration/test_mirrors.py",
     (
