@@ -5,11 +5,14 @@ new connections, so a hostname never loses its last path. Local endpoints always
 rank, draining may reduce a cluster's share. Steering annotations then decide among the clusters that remain
 (steering_plan.py), and ztunnel prefers the nearest of their endpoints.
 
-A hostname may have thousands of peers, so each is judged alone, against sums. Mode addon goes on in rules.py.
+A hostname may have thousands of peers, so each is judged alone, against sums.
+Mode addon goes on in rules.py.
 """
 
 from collections.abc import Callable, Container, Iterator, Sequence
 from functools import partial
+
+from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries
@@ -20,6 +23,7 @@ from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
 from peerd.derive.routing.mixed_names import MixedNames
+from peerd.derive.routing.partial_drains import Pools, pools_of
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
 from peerd.derive.routing.port_plans import Offer, Places, PortPlan, PortPlans
 from peerd.derive.routing.ranks import (
@@ -50,6 +54,8 @@ With this factor, even a quarter of one endpoint's weight is a whole number. It 
 local endpoints, because these always have the weight 1.
 """
 
+_AS_NEAR_AS_OURS = True, 0
+
 _REASON_OF_HEALTH = {
     Health.RECOVERING: Reason.RECOVERING,
     Health.FLAPPING: Reason.RECOVERING,
@@ -65,7 +71,7 @@ class Routing:
 
     A *key* is a hostname's `<namespace>/<host>`. *istiod_has_ours* is as in `RoutingTables`. `plans` has the
     result of the annotations for each steered hostname, and `steered` the keys of the imports in these plans.
-    In mode addon, *distance* says how much farther than our own Pods a peer is.
+    *distance* says how much farther than our own Pods a peer is.
     """
 
     def __init__(
@@ -78,7 +84,7 @@ class Routing:
         mixed: MixedNames,
         istiod_has_ours: Callable[[Context, str], bool],
         blocked: Collection[tuple[str, str], bool],
-        distance: Callable[[Context, GlobalName, Import], int] | None,
+        distance: Callable[[Context, GlobalName, Import], int],
         places: Places | None,
     ) -> None:
         self._distance = distance
@@ -106,6 +112,7 @@ class Routing:
             places=places,
         )
         self._own = engine.memo("our own part in names", self._compute_local_state)
+        self._pools = engine.memo("clusters beside a partial drain", self._compute_pools)
         self.plans = engine.derive_many("plans of steering names", steering, self._plans)
         self.steered = engine.derive_many("imports that plans name", self.plans, _imports_of)
         self.diagnostics = (
@@ -183,7 +190,10 @@ class Routing:
         *ranks* are for other callers than ztunnels.
         """
         ranks = ranks or self.ranks
-        route = self._route_by_health(ctx, ranks.judged(ctx, imported), key, ranks)
+        judged = ranks.judged(ctx, imported)
+        route = self._route_by_health(ctx, judged, key, ranks)
+        if route.share and not route.only_ports:
+            route = self._after_draining(ctx, judged, key, route, ranks)
         if ranks.ready(imported):
             return (
                 _to_routed_pods(imported, key, route) if imported.service.protection.routed_hosts else route
@@ -194,7 +204,7 @@ class Routing:
         return Route(Reason.NO_ENDPOINTS, route.share, route.scale)
 
     def _route_by_health(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
-        """Return a peer's route by closed names, trust, policies, health and draining, in this order."""
+        """Return a peer's route by closed names, trust, policies and health, before partial drains."""
         if imported.is_closed(key):
             return Route(imported.service.why_closed(key.partition("/")[2]), 0)
         rank, share = rank_of(imported), imported.origin.share
@@ -217,8 +227,7 @@ class Routing:
         plan = ctx.get(self.ports.table, key) if may_differ else None
         if by_ports := self._route_by_ports(plan, imported.origin.peer, reason, has_better=has_better):
             return by_ports
-        share, scale = self._share_after_draining(ctx, imported, (key, rank), ranks)
-        route = Route(reason, share, scale, last=rank != BEST)
+        route = Route(reason, last=rank != BEST)
         return USUAL if route == USUAL else route
 
     def _refusal_by_waypoints(self, ctx: Context, imported: Import, key: str) -> Reason | None:
@@ -333,31 +342,55 @@ class Routing:
         """Return whether the local Pods can take the calls of the hostname *key* of an imported service."""
         return self.local_state(ctx, imported.service.resource_name, key) is Reason.SERVING
 
-    def _share_after_draining(
-        self, ctx: Context, imported: Import, place: tuple[str, int], ranks: Ranks
-    ) -> tuple[int, int]:
-        """Return the share of its usual weight that a peer keeps under draining, and a scale for weights.
+    def _after_draining(self, ctx: Context, imported: Import, key: str, route: Route, ranks: Ranks) -> Route:
+        """Return a peer's *route* with the share that drains leave it, and a scale for whole weights."""
+        rank = rank_of(imported) if route.last else BEST
+        share, service = imported.origin.share or WHOLE, imported.service.resource_name
+        is_reduced = rank is not None and ctx.get(ranks.reduced, (key, rank)) is not None
+        if share < WHOLE and (name := ctx.get(self._global_services.names, without_stand_in(key))):
+            pools = ctx.ask(self._pools, (key, rank, ranks))
+            share = pools.weight(self._nearness(ctx, name, imported), share)
+        scale = FINER if is_reduced and not self._counted_local_pods(ctx, service, key) else 1
+        return route if (share, scale) == (WHOLE, 1) else replace(route, share=share, scale=scale)
 
-        *place* is the hostname's key and the peer's rank. The factor keeps small weights whole.
-        """
-        share = imported.origin.share or WHOLE
-        reduced = ctx.get(ranks.reduced, place)
-        if reduced is None:
-            return share, 1
-        info = self._local_service(ctx, imported.service.resource_name, place[0])
-        local = (
+    def _compute_pools(self, ctx: Context, place: tuple[str, int | None, Ranks]) -> Pools:
+        """Sum the clusters that get the calls of a hostname in one rank. Only a partial drain asks for it."""
+        key, rank, ranks = place
+        name, uncounted = (
+            ctx.get(self._global_services.names, without_stand_in(key)),
+            self._uncounted(ctx, key, ranks),
+        )
+        if name is None:
+            return pools_of(())
+        clusters = [
+            (_AS_NEAR_AS_OURS, self._counted_local_pods(ctx, f"{name.namespace}/{name.name}", key), WHOLE)
+        ]
+        without_main_port = {to.link for to in uncounted}
+        for each in self._global_services.imports_of(ctx, name.key):
+            to = ranks.judged(ctx, each)
+            if to.origin.peer in without_main_port or not ranks.offers(to, key):
+                continue
+            route = self._route_by_health(ctx, to, key, ranks)
+            if route.share and (rank_of(to) if route.last else BEST) == rank:
+                clusters.append((self._nearness(ctx, name, to), ranks.ready(to), to.origin.share or WHOLE))
+        return pools_of(clusters)
+
+    def _counted_local_pods(self, ctx: Context, service: str, key: str) -> int:
+        info = self._local_service(ctx, service, key)
+        return (
             0
-            if info is None or self.is_replaced(ctx, info, place[0])
+            if info is None or self.is_replaced(ctx, info, key)
             else self._exports.count_endpoints(ctx, info.key)
         )
-        if share < WHOLE:
-            total, taken = ctx.get(ranks.capacity, place), ctx.get(ranks.taken, place)
-            untouched = local + (0 if total is None else total.amount - reduced.amount)
-            others = [to for to in self._uncounted(ctx, place[0], ranks) if to.rank == place[1]]
-            untouched -= sum(to.pods for to in others if to.share == WHOLE)
-            lost = (taken.amount if taken else 0) - sum(to.pods * (WHOLE - to.share) for to in others)
-            share = _weight_for_drained_share(share, untouched, lost)
-        return share, 1 if local else FINER
+
+    def _nearness(self, ctx: Context, name: GlobalName, imported: Import) -> tuple[bool, int]:
+        return self._is_near(ctx, name, imported), self._distance(ctx, name, imported)
+
+    def _is_near(self, ctx: Context, name: GlobalName, imported: Import) -> bool:
+        """Return False if the proxies themselves prefer our network, and the peer is on another one."""
+        balancing = global_load_balancing(self._mixed.distribution(ctx, name))
+        prefers_network = balancing is not None and Scope.NETWORK in balancing.routing_preference
+        return imported.is_direct or not prefers_network
 
     def _plans(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, SteeringPlan]:
         """Return the steering plan of a hostname and of its stand-in, by key; nothing if no plan applies."""
@@ -389,8 +422,6 @@ class Routing:
     def _candidates(self, ctx: Context, name: GlobalName, key: str) -> Iterator[SteeringCandidate]:
         """Yield the peers that would get calls without steering. *key* names the hostname or its stand-in."""
         names = self._global_services
-        balancing = global_load_balancing(self._mixed.distribution(ctx, name))
-        prefers_network = balancing is not None and Scope.NETWORK in balancing.routing_preference
         served = ctx.get(names.local_ports, name.key) or ctx.get(names.ports, name.key)
         # In mode addon, no standby can get the calls of one port alone.
         ports = frozenset(to.service_port for to in (served.ports if served and not self._is_addon else ()))
@@ -405,8 +436,8 @@ class Routing:
                     peer=imported.origin.peer,
                     ready=ready,
                     ports=ports & imported.service.served_ports,
-                    near=imported.is_direct or not prefers_network,
-                    distance=self._distance(ctx, name, imported) if self._distance else 0,
+                    near=self._is_near(ctx, name, imported),
+                    distance=self._distance(ctx, name, imported) if self._is_addon else 0,
                     behind_gateway=not imported.is_direct,
                     undrained=imported.origin.share or WHOLE,  # a last path is used although it is drained
                     usual=usual,
@@ -511,13 +542,3 @@ def _stays_on_node(info: ServiceInfo) -> bool:
     """Return whether a Service keeps calls on the caller's node (`internalTrafficPolicy: Local`)."""
     balancing = info.service.load_balancing
     return balancing is not None and balancing.mode is Mode.STRICT
-
-
-def _weight_for_drained_share(share: int, untouched: int, taken: int) -> int:
-    """Return the endpoint weight that gives a partly drained cluster *share* of its usual requests.
-
-    *untouched* is the number of endpoints in clusters that are not drained. *taken* is the capacity that
-    draining takes away, where one endpoint counts as WHOLE. That traffic goes to the untouched endpoints, so
-    they get more requests than usual. Without untouched endpoints, the drained clusters share all requests.
-    """
-    return max(1, share * untouched * WHOLE // (untouched * WHOLE + taken)) if untouched else share

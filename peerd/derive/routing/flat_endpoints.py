@@ -11,7 +11,6 @@ import hashlib
 from itertools import chain
 
 import msgspec
-import xxhash
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.imported_services import Import, import_key
@@ -21,6 +20,7 @@ from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.problems import keyed
 from peerd.derive.routing.address_owners import AddressOwners, AddressProof, Claimant, ClaimedEndpoint
 from peerd.derive.routing.decision import Routing, with_ports
+from peerd.derive.routing.partial_drains import left_out
 from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
@@ -45,6 +45,7 @@ class _FlatService(Record, frozen=True):
     required: tuple[frozenset[int], ...]  # for each of the `names`, the ports that an endpoint must have
     undrained: tuple[ServicePorts, ...]  # the `names` with the ports that no undrained cluster serves
     route: Route
+    main_port: int
     locality: Locality  # of the Gateway
     narrow: dict[str, tuple[str, str]] | None  # the keys of its narrow names, as `narrow_keys` returns them
 
@@ -76,6 +77,11 @@ class FlatEndpoints:
         self._services = engine.derive(
             "services on our network", imports, self._service, joined=(routing.steered,)
         )
+        thinned = engine.filter("services that a drain thins out", (self._services,), _is_thinned)
+        self._members = engine.index(
+            "endpoints of such services", given.inputs.imported_workloads, _imports_of, wanted=thinned
+        )
+        self._left_out = engine.derive_many("endpoints that a drain leaves out", thinned, self._thin_out)
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
         candidates = engine.derive(
             "endpoints on our network", given.inputs.imported_workloads, self._claimed_endpoint
@@ -121,9 +127,17 @@ class FlatEndpoints:
             required=tuple(self._required_ports(ctx, imported, name) for name in names),
             undrained=self._undrained(ctx, names) if route.share < WHOLE else (),
             route=shared(route),
+            main_port=imported.main_port,
             locality=origin.locality,
             narrow=narrow_keys(imported) or None,
         )
+
+    def _thin_out(
+        self, ctx: Context, key: tuple[str, str], service: _FlatService
+    ) -> dict[tuple[str, str, str], bool]:
+        """Return the link, the service's key and the uid of each endpoint that a partial drain leaves out."""
+        pods = left_out(ctx.find(self._members, key), service.route.share, service.main_port)
+        return {(key[0], service.key, pod.uid): True for pod in pods}
 
     def _undrained(self, ctx: Context, names: list[ServicePorts]) -> tuple[ServicePorts, ...]:
         """Return what the Pods that a drain leaves out still serve: they may be the last ones with a port."""
@@ -164,14 +178,18 @@ class FlatEndpoints:
             for narrow in self._narrow_services(ctx, service, workload.name)
         ]
         # An endpoint that gets no calls stays, but serves no Service (see `remote_workloads`).
-        used = [(each, entry) for each, entry in served if each.names and _is_used(workload, each.route)]
+        drained = [
+            (each, entry)
+            for each, entry in served
+            if _is_thinned(each) and ctx.get(self._left_out, (key[0], entry.service, workload.uid))
+        ]
+        used = [(each, entry) for each, entry in served if each.names and (each, entry) not in drained]
         services = [
             _with_targets(name, entry)
             for service, entry in used
             for name, required in zip(service.names, service.required, strict=True)
             if entry.ports and (not required or required <= {port.service_port for port in entry.ports})
         ]
-        drained = ((each, entry) for each, entry in served if not _is_used(workload, each.route))
         spared = (_with_targets(name, entry) for each, entry in drained for name in each.undrained)
         services += (name for name in spared if name.ports)
         first = (used or served)[0][0]
@@ -302,15 +320,14 @@ def _with_targets(name: ServicePorts, entry: ServicePorts) -> ServicePorts:
     return ServicePorts(name.service, tuple(Port(each, targets[each]) for each in numbers if each in targets))
 
 
-def _is_used(workload: Workload, route: Route) -> bool:
-    """Return whether this endpoint gets calls, which depends on how much its peer is drained.
+def _is_thinned(service: _FlatService) -> bool:
+    """Return whether a partial drain leaves out some endpoints, because their weights cannot be lower."""
+    return service.route.share < WHOLE and service.route.scale == 1
 
-    Local endpoints have weight 1, and no weight can be lower. So instead of lowering weights, draining omits
-    some of the peer's endpoints.
-    """
-    if route.share == WHOLE or route.scale > 1:
-        return True
-    return xxhash.xxh64_intdigest(workload.uid.encode()) % WHOLE < route.share
+
+def _imports_of(key: tuple[str, str], workload: Workload) -> set[tuple[str, str]]:
+    """Return the keys of the imports that a peer's endpoint serves."""
+    return {import_key(key[0], entry.service) for entry in workload.services}
 
 
 def _uid(cluster: str, workload: Workload) -> str:

@@ -115,7 +115,6 @@ class Ranks:
         # Most readers only ask whether a rank has any capacity, so hide all other changes from them.
         self._present = engine.view(f"ranks for {callers}", self.capacity, lambda _old, _new: True)
         self.reduced = engine.aggregate(f"partly drained capacity for {callers}", drained, self._reduced)
-        self.taken = engine.aggregate(f"capacity that draining takes from {callers}", drained, self._taken)
         self._pods = names.flat_endpoints
         podless = [
             engine.derive(
@@ -164,16 +163,20 @@ class Ranks:
         is_reduced = 0 < imported.origin.share < WHOLE
         return self._count(imported, rank_of(imported), self.ready(imported)) if is_reduced else ()
 
-    def _taken(self, _key: tuple[str, str], imported: Import) -> _Sums:
-        """Return the capacity that a partial drain takes from an import, by hostname and rank."""
-        lost = WHOLE - imported.origin.share
-        return [(place, lost * pods) for place, pods in self._reduced(_key, imported)]
-
     def _count(self, imported: Import, rank: int | None, amount: int) -> _Sums:
         """Return *amount* under each of the import's hostnames and *rank*; nothing if it is unusable."""
         if rank is None or self.refusal(imported):
             return ()
         return [((key, rank), amount) for key in _keys(imported)]
+
+    def offers(self, imported: Import, key: str) -> bool:
+        """Return whether an import has endpoints for the hostname or stand-in *key*, which it defines."""
+        name = without_stand_in(key)
+        return (
+            not imported.lacks_route(name)
+            and not imported.is_closed(name)
+            and (key == name or imported.replaces_waypoint)
+        )
 
     def ready(self, imported: Import) -> int:
         """Return how many ready endpoints a peer announces for this kind of caller."""

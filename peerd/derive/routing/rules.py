@@ -24,6 +24,7 @@ from peerd.derive.routing.assignment import (
     ZtunnelAssignment,
 )
 from peerd.derive.routing.hop_assignment import route_through_hop
+from peerd.derive.routing.partial_drains import kind_of
 from peerd.derive.routing.pod_counts import (
     counts_for_standbys,
     counts_with_local_pods,
@@ -43,7 +44,7 @@ from peerd.model.federation import count_healthy
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.mirror import weight_divisor
 from peerd.model.record import shared
-from peerd.model.routing import ClusterRoute, Reason, Route
+from peerd.model.routing import WHOLE, ClusterRoute, Reason, Route
 
 _BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
 _NEAREST = 10_000  # the weight in an entry of each Pod of the nearest peers
@@ -98,6 +99,8 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
     endpoints = facts.endpoints if is_usable and (is_mirrored or not name.is_ordinary) else ()
     pods = tuple(pod for pod in endpoints if not pod.sidecar and bool(pod.addresses) == is_direct)
     pods = _in_family_of_service(name, pods) if is_direct else pods
+    if is_direct and facts.route.share < WHOLE:
+        pods = tuple(sorted(pods, key=lambda pod: kind_of(pod, to.main_port)))
     admits_envoys = not name.is_cluster_local and to.admits_envoys(behind_our_waypoint=name.has_waypoint)
     would_disable_mtls = name.needs_sidecars and admits_envoys and _lacks_sidecars(name, to, pods)
     only_stands_by = not facts.route.share and facts.route.reason in _STILL_WORKS

@@ -45,8 +45,7 @@ class RoutingTables:
         self.ingresses = Ingresses(engine, given, given.global_services.traffic.objects)
         self.ends, self.mixed = ends, MixedNames(engine, given, self.steering.table)
         self.outbound = OutboundDrops(engine, given, ends, exports=exports, hop=hop, ingresses=self.ingresses)
-        if given.settings.mode.has_mirrors:
-            self.preferences = Preferences(engine, given, exports, self.mixed)
+        self.preferences = Preferences(engine, given, exports, self.mixed)
         self.routing = routing = Routing(
             engine,
             given,
@@ -55,7 +54,7 @@ class RoutingTables:
             mixed=self.mixed,
             istiod_has_ours=istiod_has_ours,
             blocked=self.outbound.blocked,
-            distance=self.preferences.distance if given.settings.mode.has_mirrors else None,
+            distance=self.preferences.distance,
             places=self.preferences.places if given.settings.mode.has_mirrors else None,
         )
         calling_back = grants = None

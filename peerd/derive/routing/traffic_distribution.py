@@ -50,7 +50,7 @@ class Preferences:
     """Reads the traffic distribution of each hostname. `zones` has the zones of the local nodes."""
 
     def __init__(self, engine: Engine, given: GivenNames, exports: Summaries, mixed: MixedNames) -> None:
-        self._mixed = mixed
+        self._mixed, self._has_mirrors = mixed, given.settings.mode.has_mirrors
         self._names = given.global_services
         self._hostnames = given.hostnames.table
         self._namespaces = given.inputs.namespaces
@@ -71,10 +71,13 @@ class Preferences:
 
     def distance(self, ctx: Context, name: GlobalName, to: Import) -> int:
         """Return by how many steps a hostname's traffic distribution puts a peer behind the local Pods."""
-        info = ctx.get(self._hostnames, name.key)
-        preference = self.of(
-            ctx, name, info if info and info.source == SERVICE else None, None, is_mixed=False
-        )
+        if self._has_mirrors:
+            info = ctx.get(self._hostnames, name.key)
+            own = info if info and info.source == SERVICE else None
+            preference = self.of(ctx, name, own, None, is_mixed=False)
+        else:
+            scopes = _scopes(self._mixed.distribution(ctx, name))
+            preference = Preference(scopes=scopes, zones=ctx.find(self.zones, ONLY))
         return _local_closeness(preference) - _closeness(to, preference) if preference.scopes else 0
 
     def places(
