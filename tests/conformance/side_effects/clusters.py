@@ -1,48 +1,37 @@
-"""Derives a mesh with peerd, and tells where the calls of east go, by the models of istiod and ztunnel."""
+"""Runs the derivation of each cluster of a set-up, and carries summaries between east and its peers."""
 
-from collections import Counter
-from contextlib import suppress
-from fractions import Fraction
 from itertools import takewhile
+from random import Random
 from types import SimpleNamespace
+from typing import Any
 
 from peerd.api.peering.v1 import peering_pb2
-from peerd.model.address import Locality
-from peerd.model.changes import IstiodChange, ProbeChange, TrustChange
+from peerd.model.changes import Change, IstiodChange, ObjectChange, PeerChange, ProbeChange, TrustChange
 from peerd.model.federation import Trust
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
-from peerd.model.routing import Probed, ProbedAddress
+from peerd.model.routing import Health, Probed, ProbedAddress
 from peerd.peering.core.resources import decode_federated_service, service_payload
+from tests.conformance.side_effects.extras import ALIAS, GLOBAL_NAME, ORDINARY
+from tests.conformance.side_effects.objects import gateway_addresses, issuer, objects_of
+from tests.conformance.side_effects.setups import Setup
 from tests.promises.samples import NINTH, RELEASES
-from tests.support.builders.audiences import key_of
-from tests.support.builders.drafts import EAST, running_gateway
+from tests.support.builders.drafts import EAST
 from tests.support.builders.kube_objects import SYSTEM
-from tests.support.builders.link_kinds import (
-    OWNERS_CA,
-    PIN,
-    exports_for,
-    link_name,
-    links_of_kind,
-    pods_for,
-    with_importers,
-)
-from tests.support.oracles.beside import SAFE, objects
-from tests.support.oracles.istiod_model.envoys import Envoys
-from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
-from tests.support.rigs.addon import for_ztunnels, mirrors, of_users, routed
-from tests.support.rigs.clusters import Cluster, eastwest_gateway, gone, put
-from tests.support.rigs.hop import HOP_IPS, choices, hop_of_addon
+from tests.support.builders.link_kinds import exports_for, link_name, pods_for
+from tests.support.oracles.beside import SAFE
+from tests.support.rigs.addon import routed
+from tests.support.rigs.clusters import Cluster, put_all
+from tests.support.rigs.hop import hop_of_addon
+from tests.support.rigs.subsets import SubsetGateway
 
-HOSTS = "app.shop.svc.cluster.local", "app.shop.mesh.internal", "app.shop.svc.clusterset.local"
-ORDINARY, GLOBAL_NAME, ALIAS = HOSTS
-_PLACE = Locality(EAST.region, "a")
+_NOTHING = SimpleNamespace(info=None, exports={})
 _UP_TO_0_8_0 = takewhile(lambda commit: commit != NINTH.name, RELEASES)
 _RELEASED = {field for commit in _UP_TO_0_8_0 for field in RELEASES[commit].get("peering_fields", ())}
 
 
-def _keep_released_fields(message):
+def _keep_released_fields(message: Any) -> None:
     for field, value in message.ListFields():
         if f"{message.DESCRIPTOR.name}.{field.name}" not in _RELEASED:
             message.ClearField(field.name)
@@ -51,7 +40,7 @@ def _keep_released_fields(message):
                 _keep_released_fields(part)
 
 
-def _as_received(cluster, peer, *, is_older):
+def _as_received(cluster: Cluster, peer: str, *, is_older: bool) -> SimpleNamespace:
     """Return what *peer* gets of *cluster*. Release 0.8.0 neither sends nor reads newer fields."""
     exports = {}
     for name, export in exports_for(peer, cluster).items():
@@ -62,106 +51,121 @@ def _as_received(cluster, peer, *, is_older):
     return SimpleNamespace(info=cluster.info, exports=exports, segment_flat_exports=pods_for(peer, cluster))
 
 
-def _issuer(mesh, site):
-    return key_of(EAST.name if mesh.links.get(site) == OWNERS_CA else site.name)
+def _inputs(setup: Setup, key: str) -> dict[Any, Change]:
+    """Return all inputs of one cluster but its imports, each under a key that tells what it replaces."""
+    changes = put_all(*objects_of(setup, key))
+    if key == "east" and setup.is_addon:
+        changes += [routed(GLOBAL_NAME), routed(ALIAS), *(hop_of_addon() if setup.hop else ())]
+    inputs: dict[Any, Change] = {(to.kind, to.key): to for to in changes if isinstance(to, ObjectChange)}
+    for peer, place in setup.peers.items() if key == "east" else ():
+        health, link = Health[place.health], ObjectKey(SYSTEM, setup.site(peer).name)
+        found = tuple(ProbedAddress(f"{at}:15008", health) for at in gateway_addresses(setup, peer))
+        inputs[link] = ProbeChange(link, Probed(found, health if place.flat else None))
+    return inputs | {"trust": TrustChange(Trust(signs=True), issuer(setup, key))}
 
 
-def _installation(mesh, site):
-    """Return the objects of a cluster's operator."""
-    base = site.base()
-    if site in mesh.with_importers:
-        base = with_importers(base, *(each.name for each in mesh.sites))
-    if site != EAST:
-        return [*base, *links_of_kind(mesh.links[site], EAST.link())]
-    for peer, drained in mesh.drained.items():
-        notes = {"solo.io/draining-weight": str(drained), PIN: _issuer(mesh, peer)}
-        base += links_of_kind(mesh.own_links[peer], peer.link(annotations=notes))
-    return base + (running_gateway()[1:] if mesh.has_gateway and not mesh.has_hop else [])
+def _end_of(change: Change) -> Change:
+    if isinstance(change, ProbeChange):
+        return ProbeChange(change.peer, None)
+    return ObjectChange(change.kind, change.key, None)
 
 
 class Clusters:
-    """One peerd for each cluster of a mesh. They keep running through its edits."""
+    """One peerd for each cluster. They keep running from one set-up to the next, which is much cheaper."""
 
-    def __init__(self, mesh):
-        self._clusters, self._trees, self._sent = {}, {site: {} for site in mesh.sites}, {}
-        for site in mesh.sites:
-            gateway = hop_of_addon() if site == EAST and mesh.has_hop else [eastwest_gateway(site.gateway)]
-            trust = TrustChange(Trust(signs=True), _issuer(mesh, site))
-            self._clusters[site] = Cluster(
-                site.name, [IstiodChange(SAFE), *gateway, trust], mode=RunMode.ADDON, only_asked_names=True
-            )
-        self._east = self._clusters[EAST]
-        self._east.apply([routed(GLOBAL_NAME), routed(ALIAS)])
-        self._links = mesh.links
-        for site, health in mesh.health.items():
-            probed = Probed(
-                (ProbedAddress(f"{site.gateway}:15008", health),), None if site.is_far else health
-            )
-            self._east.apply([ProbeChange(ObjectKey(SYSTEM, site.name), probed)])
+    def __init__(self, setup: Setup) -> None:
+        self._started: dict[str, Cluster] = {}
+        self._clusters: dict[str, Cluster] = {}
+        self._given: dict[str, dict[Any, Change]] = {}
+        self._sent: dict[tuple[str, str], Any] = {}  # by receiver and link
+        self._read: dict[tuple[str, str], Any] = {}  # likewise, the sender's state at that time
+        self.subset_gateway: SubsetGateway | None = None
+        self.show(setup)
 
-    def show(self, mesh):
+    @property
+    def east(self) -> Cluster:
+        return self._clusters[EAST.name]
+
+    def show(self, setup: Setup) -> None:
         """Write the objects that have changed, and exchange summaries until these stay the same."""
-        for site, cluster in self._clusters.items():
-            trees = *_installation(mesh, site), *mesh.shop.trees(site), *mesh.lab.trees(site)
-            new = {(t["kind"], t["metadata"].get("namespace", ""), t["metadata"]["name"]): t for t in trees}
-            old, self._trees[site] = self._trees[site], new
-            changed = [put(key[0], tree) for key, tree in new.items() if old.get(key) != tree]
-            cluster.apply([*changed, *(gone(*key) for key in old if key not in new)])
-        pairs = [pair for site in mesh.peers for pair in ((EAST, site), (site, EAST))]
+        self.setup = setup
+        self._clusters = {setup.site(key).name: self._write(key) for key in setup.clusters}
+        links = []
+        for key, place in sorted(setup.peers.items(), reverse=bool(setup.order)):
+            name = setup.site(key).name
+            links += [(EAST.name, name, link_name(place.link, EAST.name), place.older)]
+            links += [(name, EAST.name, name, place.older)]
+        self._forget({(receiver, link) for _, receiver, link, _ in links})
         for _ in range(6):
-            if not sum(self._send(*pair, is_older=not mesh.older.isdisjoint(pair)) for pair in pairs):
-                return
-        raise AssertionError("the summaries keep changing")
+            if not sum(self._send(*link) for link in links):
+                break
+        else:
+            raise AssertionError("the summaries keep changing")
+        if setup.subsets and setup.gateway and not setup.hop:
+            self.subset_gateway = self.subset_gateway or self._start_subset_gateway()
+            self.subset_gateway.reserve()
 
-    def _send(self, sender, receiver, *, is_older):
+    def _start_subset_gateway(self) -> SubsetGateway:
+        gateway = SubsetGateway(self.east)
+        self.east.apply(self._given[EAST.name].values())  # the rig has replaced some of these
+        return gateway
+
+    def _write(self, key: str) -> Cluster:
+        setup, name = self.setup, self.setup.site(key).name
+        if name not in self._started:
+            first, mode = [IstiodChange(SAFE)] * setup.is_addon, RunMode(setup.mode)
+            self._started[name] = Cluster(name, first, mode=mode, only_asked_names=setup.is_addon)
+        old, new = self._given.get(name, {}), _inputs(setup, key)
+        changes = [change for what, change in new.items() if old.get(what) != change]
+        changes += [_end_of(change) for what, change in old.items() if what not in new]
+        self._given[name], half = new, len(changes) // 2 if setup.order else 0
+        if setup.order:
+            Random(setup.order).shuffle(changes)
+        for batch in filter(None, (changes[:half], changes[half:])):
+            self._started[name].apply(batch)
+        return self._started[name]
+
+    def _forget(self, kept: set[tuple[str, str]]) -> None:
+        """Withdraw what has arrived on the links that are gone."""
+        for receiver, link in sorted(self._sent.keys() - kept):
+            del self._sent[receiver, link], self._read[receiver, link]
+            self._started[receiver].pull(link, _NOTHING)
+            self._started[receiver].apply([PeerChange(ObjectKey(SYSTEM, link), None)])
+
+    def _send(self, sender: str, receiver: str, link: str, is_older: bool) -> bool:
         """Return whether there was something new to send."""
-        told = _as_received(self._clusters[sender], receiver.name, is_older=is_older)
-        if self._sent.get((sender, receiver)) == told:
+        source, target = self._clusters[sender], self._clusters[receiver]
+        state = len(source.inputs), is_older, target.network
+        if self._read.get((receiver, link)) == state:
             return False
-        self._sent[sender, receiver] = told
-        self._clusters[receiver].pull(link_name(self._links.get(receiver), sender.name), told)
+        self._read[receiver, link] = state
+        told = _as_received(source, receiver, is_older=is_older), target.network
+        if self._sent.get((receiver, link)) == told:
+            return False
+        self._sent[receiver, link] = told
+        target.pull(link, told[0])
         return True
 
-    def endpoints(self):
-        """Return, for each hostname and kind of proxy, the share of each cluster and address."""
-        east, records, found = self._east, for_ztunnels(self._east), {}
-        envoys = Envoys([*of_users(east).values(), *objects(east.generated)], mirrors(east))
-        has_waypoint = records[f"shop/{ORDINARY}"].has_waypoint
-        for host in HOSTS:
-            if service := records.get(f"shop/{host}"):
-                weights = envoys.preferred(records, service, 80, _PLACE)
-                found[host, "Envoy"] = self._shares(host, weights, envoy=True)
-                if not has_waypoint:
-                    found[host, "ztunnel"] = self._shares(host, _of_ztunnel(records, host), envoy=False)
-        return found
+    def faults(self) -> list[Any]:
+        """Return the exceptions that a derivation has raised."""
+        return [faults for cluster in self._started.values() if (faults := cluster.world.engine.faults)]
 
-    def _shares(self, host, weights, *, envoy):
-        names, shares = {str(site.number): site.name for site in self._clusters}, Counter()
-        for address, weight in weights.items():
-            ip, share = address.partition(":")[0], Fraction(weight) / sum(weights.values())
-            if ip in HOP_IPS:
-                orders = choices(self._east, host, envoy=envoy)
-                for order, chosen in orders.items():
-                    shares[order.split()[0], "hop"] += share * chosen / sum(orders.values())
-            else:
-                shares[names[ip.split(".")[1] if ip.startswith("10.") else ip[-1]], ip] += share
-        return {place: round(float(share), 4) for place, share in shares.items()}
-
-    def entrances(self):
+    def entrances(self) -> set[tuple[str, str]]:
         """Return the ways to port 80 that the peers' gateways have for shop, and where they refuse it."""
         found = set()
-        for site, cluster in self._clusters.items():
-            for name, way in cluster.gateway_clusters.items() if site != EAST else ():
-                if name.endswith(f"{ORDINARY}:80"):
+        for name, cluster in self._clusters.items():
+            for key, way in cluster.gateway_clusters.items() if name != EAST.name else ():
+                if key.endswith(f"{ORDINARY}:80"):
                     if any("/ns/shop/" in each.identity for each in way.refused):
-                        found.add((site.name, "refuses our waypoint"))
-                    if not name.startswith(PAST_WAYPOINT) or way.audience.names:
-                        found.add((site.name, name))
+                        found.add((name, "refuses our waypoint"))
+                    if not key.startswith(PAST_WAYPOINT) or way.audience.names:
+                        found.add((name, key))
         return found
 
-    def state(self):
+    def state(self) -> dict[tuple[str, str, Any], Any]:
         """Return all that the peerds serve and report."""
         parts = (
+            "addresses",
             "mirrored",
             "generated",
             "exports",
@@ -172,15 +176,8 @@ class Clusters:
             "diagnostics",
         )
         return {
-            (site.name, part, key): record
-            for site, cluster in self._clusters.items()
+            (name, part, key): record
+            for name, cluster in self._clusters.items()
             for part in parts
             for key, record in getattr(cluster, part).items()
         }
-
-
-def _of_ztunnel(records, host):
-    client = Client(EAST.network, cluster=EAST.name, locality=_PLACE)
-    with suppress(RefusedError):
-        return Ztunnel(records.values()).dialled(client, host, 80)
-    return {}

@@ -1,163 +1,254 @@
-"""Edits of a random mesh in one cluster. Each returns False if it does not apply to that mesh.
+"""The edits that make the second set-up of a pair, each with the laws that it must keep.
 
-Those in `MOVING` may move all calls, and docs/reference/routing.md lists them. The others must move none.
+An edit changes a set-up in the cluster *at*. It returns whether it applies to that set-up.
 """
 
-from tests.conformance.side_effects.clusters import ALIAS
-from tests.conformance.side_effects.meshes import (
-    BOUND,
-    POLICIES,
-    TO_APP,
-    TRAFFIC_POLICIES,
-    add_ingress,
-    of_service,
+from collections.abc import Callable
+from copy import deepcopy
+from random import Random
+
+from tests.conformance.side_effects.setups import CONTAINER_PORTS, PORTS, Place, Setup, parse_pod
+
+Edit = Callable[[Setup, str, Random], bool]
+LAWS_OF: dict[Edit, tuple[int, ...]] = {}
+
+
+def keeps(*laws: int) -> Callable[[Edit], Edit]:
+    def register(edit: Edit) -> Edit:
+        LAWS_OF[edit] = laws
+        return edit
+
+    return register
+
+
+def _add_port(places: list[Place], key: str, *, first: bool = False) -> bool:
+    if key == "81" and any("policy: port" in place.extras for place in places):
+        return False  # a policy names this port, so it changes which rules of a waypoint apply
+    lacking = [place for place in places if place.ports and PORTS[key]["port"] not in place.numbers]
+    for place in lacking:
+        place.ports.insert(0 if first else len(place.ports), key)
+    return bool(lacking)
+
+
+def _add_word(place: Place, positions: list[int], word: str) -> bool:
+    lacking = [position for position in positions if word not in place.pods[position].split()]
+    for position in lacking:
+        place.pods[position] += f" {word}"
+    return bool(lacking)
+
+
+def _one_pod(place: Place, random: Random) -> list[int]:
+    return random.sample(range(len(place.pods)), min(1, len(place.pods)))
+
+
+def _copy_pod(place: Place, random: Random) -> bool:
+    place.pods += (copied := [place.pods[position] for position in _one_pod(place, random)])
+    return bool(copied)
+
+
+def _give_port(place: Place, positions: list[int], random: Random) -> bool:
+    """Give Pods a named port. The release also adds it to their Service, if that lacks it."""
+    key = random.choice(["9090:metrics", "9090:metrics", "9000:grpc"])
+    _add_port([place], key)
+    return _add_word(place, positions, PORTS[key]["targetPort"])
+
+
+# -- Law 1: what a call does not use
+
+
+@keeps(1)
+def port_on_one_service(setup: Setup, at: str, random: Random) -> bool:
+    return _add_port([setup.clusters[at]], random.choice(["81", "9000:grpc", "9090:metrics", "9102"]))
+
+
+@keeps(1)
+def port_on_all_services(setup: Setup, _at: str, random: Random) -> bool:
+    key = random.choice(["81", "9000:grpc", "9090:metrics", "9090:metrics", "9102"])
+    return _add_port(list(setup.clusters.values()), key, first=key == "9102")
+
+
+@keeps(1)
+def port_on_one_pod(setup: Setup, at: str, random: Random) -> bool:
+    return _give_port(place := setup.clusters[at], _one_pod(place, random), random)
+
+
+@keeps(1)
+def port_on_one_clusters_pods(setup: Setup, at: str, random: Random) -> bool:
+    return _give_port(place := setup.clusters[at], list(range(len(place.pods))), random)
+
+
+@keeps(1)
+def order_of_ports(setup: Setup, at: str, _random: Random) -> bool:
+    setup.clusters[at].ports.reverse()
+    return len(setup.clusters[at].ports) > 1
+
+
+@keeps(1)
+def label_on_one_pod(setup: Setup, at: str, random: Random) -> bool:
+    return _add_word(place := setup.clusters[at], _one_pod(place, random), "track=canary")
+
+
+@keeps(1)
+def unready_pod(setup: Setup, at: str, random: Random) -> bool:
+    place = setup.clusters[at]
+    if _copy_pod(place, random) and random.random() < 0.5:
+        place.pods[-1] += " unready"
+    else:
+        place.pods.append("a http unready")
+    return True
+
+
+@keeps(1)
+def exporter_pod(setup: Setup, at: str, _random: Random) -> bool:
+    """The selector matches a Pod that has only the port for metrics."""
+    place = setup.clusters[at]
+    place.pods.append("a metrics component=exporter")
+    return "80:http" in place.ports
+
+
+@keeps(1)
+def peer_without_the_service(setup: Setup, _at: str, random: Random) -> bool:
+    setup.clusters["far"] = Place(flat=random.random() < 0.5)
+    return True
+
+
+@keeps(1, 4)
+def further_address(setup: Setup, at: str, _random: Random) -> bool:
+    setup.clusters[at].addresses += 1
+    return at != "east"
+
+
+@keeps(1, 4)
+def empty_node(setup: Setup, _at: str, _random: Random) -> bool:
+    setup.east.extras.append("empty node")
+    return True
+
+
+# -- Laws 2 and 4: more Pods and peers
+
+
+@keeps(2, 4, 6)
+def further_pod(setup: Setup, at: str, random: Random) -> bool:
+    return _copy_pod(setup.clusters[at], random)
+
+
+@keeps(2, 4, 6)
+def canary_with_a_new_port(setup: Setup, at: str, random: Random) -> bool:
+    place = setup.clusters[at]
+    if not _copy_pod(place, random):
+        return False
+    _add_word(place, [-1], random.choice(["track=canary", "commit=b2", "pod-template-hash=5d"]))
+    return _give_port(place, [-1], random)
+
+
+@keeps(4, 6)
+def first_pod(setup: Setup, at: str, _random: Random) -> bool:
+    place = setup.clusters[at]
+    place.pods.append(" ".join(["a", *CONTAINER_PORTS]))
+    return not any(parse_pod(pod).ready for pod in place.pods[:-1])
+
+
+@keeps(4, 6)
+def further_peer(setup: Setup, at: str, random: Random) -> bool:
+    like = setup.clusters[at]
+    setup.clusters["far"] = Place(deepcopy(like.ports), deepcopy(like.pods), flat=random.random() < 0.5)
+    return True
+
+
+@keeps(4, 6)
+def peer_heals(setup: Setup, at: str, _random: Random) -> bool:
+    setup.clusters[at].health = "GOOD"
+    return True
+
+
+# -- Law 3: drains and weights
+
+
+@keeps(3, 6)
+def more_drain(setup: Setup, at: str, random: Random) -> bool:
+    place = setup.clusters[at]
+    place.drain = max(place.drain, random.choice([10, 30, 75, 100]))
+    return at != "east"
+
+
+@keeps(3)
+def less_weight(setup: Setup, at: str, random: Random) -> bool:
+    if not setup.weights.get(at):
+        return False
+    setup.weights[at] //= random.choice([2, 3, 99])
+    return any(setup.weights.values())
+
+
+@keeps(3, 6)
+def unwanted_cluster_loses_its_pods(setup: Setup, at: str, _random: Random) -> bool:
+    """This shows who else could answer the calls of a cluster that is fully drained or has the weight 0."""
+    setup.clusters[at].pods = []
+    return setup.clusters[at].drain == 100 or setup.weights.get(at) == 0
+
+
+# -- Law 5: how the same thing is said
+
+
+@keeps(5)
+def other_names(setup: Setup, _at: str, random: Random) -> bool:
+    names = random.sample(["alpha", "dune", "mid", "zulu"], len(setup.peers))
+    setup.names = dict(zip(setup.peers, names, strict=True))
+    return True
+
+
+@keeps(5)
+def restart_in_another_order(setup: Setup, _at: str, random: Random) -> bool:
+    setup.order = random.randint(1, 99)
+    return True
+
+
+@keeps(5)
+def local_hop(setup: Setup, _at: str, _random: Random) -> bool:
+    setup.hop = not setup.hop
+    return setup.is_addon and setup.gateway and not setup.subsets
+
+
+@keeps(5)
+def scaled_weights(setup: Setup, _at: str, _random: Random) -> bool:
+    setup.weights = {key: 3 * weight for key, weight in setup.weights.items()}
+    return True
+
+
+# -- Law 6: clusters that get no calls
+
+
+@keeps(6)
+def further_idle_peer(setup: Setup, at: str, random: Random) -> bool:
+    further_peer(setup, at, random)
+    far = setup.clusters["far"]
+    far.health, far.drain = random.choice([("FAILING", 0), ("GOOD", 100)])
+    return True
+
+
+@keeps(6)
+def peer_fails(setup: Setup, at: str, _random: Random) -> bool:
+    setup.clusters[at].health = "FAILING"
+    return at != "east"
+
+
+@keeps(6)
+def waypoint_in_a_peer(setup: Setup, at: str, _random: Random) -> bool:
+    setup.clusters[at].waypoint = True
+    return at != "east" and setup.is_addon
+
+
+@keeps(6)
+def loss_of_all_pods(setup: Setup, at: str, _random: Random) -> bool:
+    setup.clusters[at].pods = []
+    return True
+
+
+OF_RELEASES = (
+    port_on_one_service,
+    port_on_all_services,
+    port_on_one_pod,
+    port_on_one_clusters_pods,
+    label_on_one_pod,
+    canary_with_a_new_port,
 )
-from tests.support.builders.drafts import BY_RULE, EAST
-from tests.support.builders.network_policies import IN_CLUSTER, IN_NAMESPACE, network_policy, to_ranges
-
-UNRELATED, MOVING = [], []
-
-
-def unrelated(edit):
-    UNRELATED.append(edit)
-    return edit
-
-
-def moving(edit):
-    MOVING.append(edit)
-    return edit
-
-
-@unrelated
-def backup_pod_with_egress_policy(mesh, site, random):
-    """Unless it is a Job, it would be "all known callers" of a closed namespace that has no other."""
-    is_closed = any(tree["kind"] == "NetworkPolicy" for tree in mesh.shop.others[site])
-    is_job = random.random() < 0.5 or (is_closed and not mesh.has_client)
-    mesh.shop.pods(site, 1, "backup", {"job-name": "backup-1"} if is_job else {})
-    rule = random.choice([IN_NAMESPACE, IN_CLUSTER, to_ranges("203.0.113.7/32")])
-    mesh.shop.others[site].append(network_policy("backup", egress=[rule]))
-    # This policy, with or without the Pod, keeps a mixed name here: the Pod could not call our gateway.
-    return not (rule is IN_NAMESPACE and site == EAST and mesh.may_use_own_gateway)
-
-
-@unrelated
-def start_of_jobs(mesh, _site, _random):
-    for draft in (mesh.shop, mesh.lab):
-        draft.pods(EAST, 1, "nightly", {"job-name": "nightly-1"})
-
-
-@unrelated
-def foreign_network_policy(mesh, site, random):
-    mesh.lab.others[site].append(network_policy("", "lab", **{random.choice(["ingress", "egress"]): []}))
-
-
-@unrelated
-def foreign_route(mesh, site, random):
-    return mesh.peers_can_refuse and foreign_route_with_any_release(mesh, site, random)
-
-
-@unrelated
-def foreign_route_to_an_alias(mesh, site, _random):
-    http = [{"route": [{"destination": {"host": ALIAS}}]}]
-    mesh.lab.add(site, "VirtualService", "new", {"hosts": ["try"], "http": http})
-    return mesh.peers_can_refuse and mesh.has_alias
-
-
-@unrelated
-def foreign_route_to_a_similar_host(mesh, site, _random):
-    http = [{"route": [{"destination": {"host": "app.shop.example.com"}}]}]
-    mesh.lab.add(site, "VirtualService", "new", {"hosts": ["try"], "http": http})
-
-
-@unrelated
-def foreign_policy(mesh, site, random):
-    spec = random.choice(POLICIES) | {"targetRefs": of_service("try")}
-    mesh.lab.add(site, "AuthorizationPolicy", "new", spec)
-    return mesh.peers_can_refuse or not mesh.with_foreign_route
-
-
-@unrelated
-def foreign_destination_rule(mesh, site, random):
-    spec = {"host": mesh.shop.host("app"), "trafficPolicy": random.choice(TRAFFIC_POLICIES)}
-    mesh.lab.add(site, "DestinationRule", "new", spec)
-
-
-@unrelated
-def foreign_ingress(mesh, _site, _random):
-    add_ingress(mesh.lab)
-
-
-@unrelated
-def foreign_shared_service_in_a_new_range(mesh, site, _random):
-    for each in mesh.sites:
-        mesh.lab.service(each, "other", BY_RULE, selector={"app": "other"})
-    mesh.lab.pods(site, 2, "other")
-
-
-@unrelated
-def neighbour_with_a_policy(mesh, site, random):
-    mesh.shop.service(site, "other", BOUND if site in mesh.guarded else {}, selector={"app": "other"})
-    spec = random.choice(POLICIES) | {"targetRefs": of_service("other")}
-    mesh.shop.add(site, "AuthorizationPolicy", "other", spec)
-
-
-@unrelated
-def dry_run_policy(mesh, site, random):
-    spec = random.choice(POLICIES) | {"targetRefs": of_service("app")}
-    mesh.shop.add(site, "AuthorizationPolicy", "trial", spec, annotations={"istio.io/dry-run": "true"})
-
-
-@unrelated
-def pod_that_is_not_ready(mesh, site, _random):
-    mesh.shop.pods(site, ready=False)
-
-
-@unrelated
-def upgrade_of_a_peer(mesh, _site, _random):
-    """It is meant to let requests spread where a peer's waypoint has a harmless rule that ours lacks."""
-
-    def rules(site):
-        return {to["kind"] for to in mesh.shop.trees(site) if to["metadata"]["name"] == "app"}
-
-    paired = mesh.older.intersection(mesh.guarded) if EAST in mesh.guarded else ()
-    differs = any((rules(site) - rules(EAST)) & {"HTTPRoute", "DestinationRule"} for site in paired)
-    was_older, mesh.older = bool(mesh.older), set()
-    return was_older and not mesh.with_foreign_route and not differs
-
-
-@unrelated
-def port_in_a_peer_or_under_steering(mesh, site, random):
-    return (site != EAST or bool(mesh.steering) or EAST in mesh.guarded) and port(mesh, site, random)
-
-
-@moving
-def port(mesh, site, _random):
-    spec = mesh.shop.services[site]["app"]["spec"]
-    spec["ports"] = [*spec["ports"], {"name": "http-metrics", "port": 9090, "targetPort": 9090}]
-
-
-@moving
-def foreign_route_with_any_release(mesh, site, _random):
-    mesh.lab.add(site, "HTTPRoute", "new", {"parentRefs": of_service("try"), "rules": TO_APP})
-
-
-@moving
-def own_policy(mesh, site, random):
-    spec = random.choice(POLICIES) | {"targetRefs": of_service("app")}
-    mesh.shop.add(site, "AuthorizationPolicy", "new", spec)
-
-
-@moving
-def own_route(mesh, site, _random):
-    rules = [TO_APP[0] | {"timeouts": {"request": "5s"}}]
-    mesh.shop.add(site, "HTTPRoute", "new", {"parentRefs": of_service("app"), "rules": rules})
-
-
-@moving
-def closed_namespace(mesh, site, _random):
-    mesh.shop.others[site].append(network_policy(ingress=[{"from": IN_NAMESPACE["to"]}], egress=[IN_CLUSTER]))
-
-
-@moving
-def loss_of_all_pods(mesh, site, _random):
-    mesh.shop.members[site] = [pod for pod in mesh.shop.members[site] if pod not in mesh.ready(site)]
+NEED_NEW_PEERDS = other_names, restart_in_another_order

@@ -1,87 +1,83 @@
-"""An unrelated edit moves no call, one Pod moves about its own share, and undoing any edit restores all.
+"""Pairs of set-ups that differ by one edit keep the laws of laws.py, and undoing the edits restores all.
 
-`PEERD_TEST_MESHES=500 PEERD_TEST_SEED=1000` draws more meshes than `make test` does, and other ones.
+`PEERD_TEST_MESHES=500 PEERD_TEST_SEED=1000` draws more set-ups than `make test` does, and other ones.
+`python -m tests.conformance.side_effects` does that too, but goes on after a breach.
 """
 
 import os
 from collections import Counter
-from copy import deepcopy
-from random import Random
+from typing import Any
 
 import pytest
 
-from peerd.model.routing import Health
-from tests.conformance.side_effects.clusters import Clusters
-from tests.conformance.side_effects.edits import MOVING, UNRELATED, foreign_destination_rule
-from tests.conformance.side_effects.meshes import Mesh
-from tests.support.builders.drafts import EAST
+from peerd.derive.routing.partial_drains import Pools
+from tests.conformance.side_effects import edits, neighbours
+from tests.conformance.side_effects.judge import Breach, Case, cases_of, faults_of, judge, shrunk
+from tests.conformance.side_effects.setups import Place, Setup
 
 FIRST = int(os.environ.get("PEERD_TEST_SEED") or 0)
-SEEDS = range(FIRST, FIRST + int(os.environ.get("PEERD_TEST_MESHES", "100")))
-ONLY_AN_UNREADY_POD = 20202  # a peer without Pods gains one, which a NetworkPolicy closes to its gateway
-MET_MIN_READY, EXACT_WEIGHTS = 5093, 5173  # with a new port, and with another team's ingress
+SEEDS = range(FIRST, FIRST + int(os.environ.get("PEERD_TEST_MESHES", "36")))
 
 
-def one_more_pod(mesh, site, _random):
-    """A Pod may end a fail-over: as the first, by reaching `min-ready`, or while a peer recovers."""
-    thresholds = 1, int(mesh.steering.get("min_ready", 1))
-    mesh.shop.pods(site)
-    return len(mesh.ready(site)) not in thresholds and Health.RECOVERING not in mesh.health.values()
+@pytest.mark.parametrize("seed", SEEDS)
+def test_an_edit_has_no_side_effect(seed: int) -> None:
+    if fault := next(faults_of(list(cases_of(seed)), Counter()), None):
+        pytest.fail(str(shrunk(fault) if isinstance(fault, Breach) else fault), pytrace=False)
 
 
-def moved(before, after):
-    """Return the part of all calls that goes to another cluster now."""
-    change = Counter()
-    for sign, shares in ((-1, before), (1, after)):
-        for (cluster, _), share in shares.items():
-            change[cluster] += sign * share
-    return sum(map(abs, change.values())) / (2 if before and after else 1)
+def _place(pods: int, **traits: Any) -> Place:
+    return Place(["80"], ["a http"] * pods, **traits)
 
 
-def share_of_one_pod(mesh, site, shares):
-    """Return the largest share of a Pod in a cluster that gets calls, or what `min-ready` gives each.
-
-    Steering gives each peer a weight that istiod needs in whole Pods, so each may be rounded anew.
-    """
-    of_clusters = (
-        sum(share for (name, _), share in shares.items() if name == each.name) / len(mesh.ready(each))
-        for each in mesh.sites
-        if mesh.ready(each)
-    )
-    least = int(mesh.steering.get("min_ready", 0))
-    roundings = len(mesh.peers) if mesh.steering else 1
-    return max(roundings * max(of_clusters), 1 / least if len(mesh.ready(site)) < least else 0)
-
-
-def side_effects(seed):
-    """Make each of some edits alone, and undo it. Yield what is wrong."""
-    mesh, random = Mesh(seed), Random(f"edits {seed}")
-    clusters = Clusters(mesh)
-    clusters.show(mesh)
-    before, entrances, state = clusters.endpoints(), clusters.entrances(), clusters.state()
-    for edit in (*random.sample(UNRELATED, 6), one_more_pod, random.choice(MOVING)):
-        edited, site = deepcopy(mesh), random.choice([EAST, *mesh.sites])
-        if edit(edited, site, random) is False:
-            continue
-        clusters.show(edited)
-        what = f"{edit.__name__} in {site.name}"
-        if edit not in MOVING:
-            after = clusters.endpoints()
-            for caller, old in before.items():
-                new = after.get(caller, {})
-                if edit is one_more_pod and moved(old, new) <= share_of_one_pod(edited, site, new) + 0.02:
-                    continue
-                if edit is foreign_destination_rule and mesh.has_hop and moved(old, new) < 0.001:
-                    continue  # Envoys then call the same clusters without the local hop
-                if new != old:
-                    yield f"{what} moves the calls of {caller} from {old} to {new}"
-            if changed := entrances ^ clusters.entrances():
-                yield f"{what} changes the gateways: {changed}"
-        clusters.show(mesh)
-        if (now := clusters.state()) != state:
-            yield f"{what} leaves {[key for key in now | state if now.get(key) != state.get(key)]} behind"
+RARE = {  # Few random set-ups are like these.
+    "a peer that a NetworkPolicy closes gains an unready Pod, its only one": Case(
+        Setup("addon", {"east": _place(0), "west": _place(0, extras=["ingress policy"]), "north": _place(2)}),
+        edits.unready_pod,
+        "west",
+    ),
+    "a new port beside a min-ready that is met": Case(
+        Setup("addon", {"east": _place(4), "west": _place(3)}, scope=True, min_ready=4),
+        edits.port_on_one_service,
+        "east",
+    ),
+    "another team's ingress beside exact weights": Case(
+        Setup(
+            "addon", {"east": _place(1), "west": _place(3)}, True, weights={"east": 9, "west": 1}, lab=True
+        ),
+        neighbours.foreign_ingress,
+        "east",
+    ),
+    "a steered name whose only Pod has none of our ports": Case(
+        Setup(
+            "addon", {"east": Place(["80:http"]), "west": Place(["80:http"], ["a"])}, True, failover=["west"]
+        ),
+        edits.port_on_one_clusters_pods,
+        "west",
+    ),
+    "a standby beside a partial drain": Case(
+        Setup(
+            "addon",
+            {
+                "east": _place(4, waypoint=True),
+                "west": _place(8, drain=30),
+                "north": _place(0, waypoint=True),
+            },
+        ),
+        edits.first_pod,
+        "north",
+    ),
+}
 
 
-@pytest.mark.parametrize("seed", sorted({*SEEDS, MET_MIN_READY, EXACT_WEIGHTS, ONLY_AN_UNREADY_POD}))
-def test_an_edit_has_no_side_effect(seed):
-    assert list(side_effects(seed)) == []
+@pytest.mark.parametrize("name", RARE)
+def test_a_rare_pair_keeps_the_laws(name: str) -> None:
+    assert [str(fault) for fault in faults_of([RARE[name]], Counter())] == []
+
+
+def test_the_judge_finds_a_wrong_rule_and_shrinks_its_example(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Pools, "weight", lambda _pools, _distance, share: share // 10)
+    clusters = {"east": _place(8), "west": _place(8), "north": _place(1, addresses=2)}
+    setup = Setup("standalone", clusters, rollout_window=True)
+    breach = shrunk(judge(Case(setup, edits.more_drain, "west", seed=1)))
+    small = breach.case.setup
+    assert (breach.law, list(small.clusters), small.rollout_window) == (3, ["east", "west"], False)

@@ -1,89 +1,38 @@
-"""In random meshes, neither an unused subset nor another team's edit moves requests."""
+"""In random set-ups, neither an unused subset nor another team's edit moves requests."""
 
 from collections import Counter
-from copy import deepcopy
 from random import Random
 
-import pytest
+from msgspec.structs import replace
 
-from tests.conformance.side_effects import edits
-from tests.conformance.side_effects.clusters import ORDINARY, Clusters
-from tests.conformance.side_effects.meshes import Mesh
-from tests.support.builders.drafts import EAST
-from tests.support.rigs.subsets import SubsetGateway, naming
-
-SUBSETS = [{"name": version, "labels": {"version": version}} for version in ("v1", "v2")]
-TO_V2 = [{"route": [{"destination": {"host": ORDINARY, "subset": "v2"}}]}]
-
-
-class WithSubsets(Clusters):
-    """`endpoints` tells the groups of a peer apart."""
-
-    def __init__(self, mesh):
-        super().__init__(mesh)
-        self._gateway = SubsetGateway(self._east)
-
-    def show(self, mesh):
-        super().show(mesh)
-        self._gateway.reserve()
-
-    def _shares(self, host, weights, **_caller):
-        shares = Counter()
-        for address, weight in weights.items():
-            route = self._gateway.route(f"{host}:80", address)
-            place = (self._gateway.gateway_of(route), route.selector) if route else (address, "")
-            shares[place] += float(weight / sum(weights.values()))
-        return shares
-
-
-def foreign_ingress_route_to_a_subset(mesh, _site, _random):
-    mesh.lab.add(EAST, "VirtualService", "new", {"hosts": ["*"], "gateways": ["none"], "http": TO_V2})
-
-
-def foreign_ingress_without_egress(mesh, _site, random):
-    edits.foreign_ingress(mesh, EAST, random)
-    mesh.lab.others[EAST].append(edits.network_policy("", "lab", egress=[]))
-
-
-def foreign_subsets(mesh, site, _random):
-    subset = {"name": "v1", "labels": {"app": "app"}, "trafficPolicy": edits.TRAFFIC_POLICIES[1]}
-    mesh.lab.add(site, "DestinationRule", "new", {"host": ORDINARY, "subsets": [subset]})
-
-
-def foreign_subset_by_network(mesh, _site, _random):
-    subset = {"name": "far", "labels": {"topology.istio.io/network": "west"}}
-    mesh.lab.add(EAST, "DestinationRule", "new", {"host": ORDINARY, "subsets": [subset]})
-
+from tests.conformance.side_effects import neighbours
+from tests.conformance.side_effects.clusters import Clusters
+from tests.conformance.side_effects.draw import draw
+from tests.conformance.side_effects.judge import Case, faults_of
+from tests.conformance.side_effects.loads import loads_of
 
 EDITS = (
-    foreign_ingress_route_to_a_subset,
-    foreign_ingress_without_egress,
-    foreign_subsets,
-    foreign_subset_by_network,
+    neighbours.foreign_ingress_route_to_a_subset,
+    neighbours.foreign_ingress_without_egress,
+    neighbours.foreign_subsets,
+    neighbours.foreign_subset_by_network,
 )
 
 
-def test_another_teams_edit_moves_no_request():
+def test_another_teams_edit_moves_no_request() -> None:
     with_groups = 0
-    for seed in range(16):
-        mesh, random = Mesh(seed), Random(seed)
-        mesh.has_hop = False
-        for site in mesh.sites:
-            for pod in mesh.ready(site):
-                pod.labels.update(random.choice(SUBSETS)["labels"])
-        clusters = WithSubsets(mesh)
-        clusters.show(mesh)
-        plain = clusters.endpoints()[ORDINARY, "Envoy"]
-        for site in mesh.sites:
-            mesh.shop.add(site, "DestinationRule", "versions", {"host": "app", "subsets": SUBSETS})
-        clusters.show(mesh)
-        assert clusters.endpoints()[ORDINARY, "Envoy"] == pytest.approx(plain), seed
-        mesh.shop.add(EAST, "VirtualService", "versions", naming("app", SUBSETS))
-        clusters.show(mesh)
-        before = clusters.endpoints()[ORDINARY, "Envoy"]
-        with_groups += any(selector for _, selector in before)
-        for edit in EDITS:
-            edit(edited := deepcopy(mesh), random.choice(mesh.sites), random)
-            clusters.show(edited)
-            assert clusters.endpoints()[ORDINARY, "Envoy"] == pytest.approx(before), (seed, edit.__name__)
-    assert with_groups >= 3
+    setups = [setup for setup in map(draw, range(300)) if setup.subsets and setup.lab][:16]
+    for seed, setup in enumerate(setups):
+        cases = [Case(setup, edit, Random(seed).choice(list(setup.clusters))) for edit in EDITS]
+        assert [str(fault) for fault in faults_of(cases, Counter())] == []
+        with_groups += with_groups < 3 and bool(Clusters(setup).east.subset_routes)
+    assert with_groups == 3
+
+
+def test_subsets_that_no_route_names_move_no_request() -> None:
+    """Unlike in other set-ups with such subsets, the Pods have versions and our gateway has addresses."""
+    for setup in [setup for setup in map(draw, range(100)) if setup.subsets][:8]:
+        clusters = Clusters(replace(setup, subsets="defined"))
+        defined = loads_of(clusters)
+        clusters.show(replace(setup, subsets=""))
+        assert loads_of(clusters) == defined, setup.text()

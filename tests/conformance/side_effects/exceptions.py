@@ -1,0 +1,94 @@
+"""All exceptions to the laws. Each but the last is forced by Istio, or is a wish that the user wrote.
+
+Each returns how many points of a breach of one law it excuses.
+"""
+
+from tests.conformance.side_effects.laws import Pair
+from tests.conformance.side_effects.loads import ENVOY
+from tests.conformance.side_effects.setups import BY_AGE, FOR_METRICS, Setup, parse_pod
+
+ALL = 100
+
+
+def whole_pods(law: int, pair: Pair) -> float:
+    """Istio gives each Pod the weight 1. So a partial drain leaves whole Pods out, perhaps all."""
+    drained = {key for setup in pair.setups for key, to in setup.peers.items() if 0 < to.drain < 100}
+    # On our network, the Pods that have only other ports are rounded together with the main ones.
+    has_workers = any(
+        to.flat and key in drained and not to.has_even_pods for key, to in pair.after.peers.items()
+    )
+    if not {1: has_workers and pair.before.is_addon, 2: drained, 3: drained, 6: pair.at in drained}.get(law):
+        return 0
+    among_pods = 0 if law == 3 else pair.moved - pair.moved_between_clusters
+    return max(pair.old.busiest, pair.new.busiest) + among_pods
+
+
+def no_choice_by_port(law: int, pair: Pair) -> float:
+    """Istio lets only Envoys choose a cluster by port, only by the ordinary name, and with one weight.
+
+    So the other ports follow the main one, and some of their calls may fail. To prevent that, a port that is
+    not for metrics may take peers out, if no annotation steers, no load doubles, and no other cluster joins.
+    """
+    can_choose = pair.call.caller == ENVOY and pair.call.name == "ordinary"
+    uneven = _uneven_ports(pair.before) | _uneven_ports(pair.after)
+    if not pair.before.is_addon or not uneven:
+        return 0
+    if pair.call.port != _main_port(pair.before):
+        return 0 if can_choose and law == 4 else ALL
+    few, many = sorted((pair.old, pair.new), key=lambda load: len(load.by_cluster()))
+    takes_out = few.by_cluster().keys() < many.by_cluster().keys() and few.busiest <= 2.01 * many.busiest
+    may_move = uneven - FOR_METRICS and not (can_choose or pair.before.steers)
+    return ALL if takes_out and may_move and law in {1, 2, 6} else 0
+
+
+def selector_by_labels(law: int, pair: Pair) -> float:
+    """Istio selects a global name's Pods only by labels, and none tells ours with the main port apart."""
+    is_selected = pair.before.is_addon and pair.call.name != "ordinary"
+    return ALL if is_selected and law != 5 and not all(map(_has_telling_label, pair.setups)) else 0
+
+
+def first_port(_law: int, pair: Pair) -> float:
+    """The user lists the port first whose Pods shall count. An edit may make that another one."""
+    return ALL if _main_port(pair.before) != _main_port(pair.after) else 0
+
+
+def _main_port(setup: Setup) -> int | None:
+    """Return the first port that a working cluster serves, of east's Service or else the oldest one."""
+    places = [setup.clusters[key] for key in ("east", *BY_AGE) if key in setup.clusters]
+    ports = sorted((port for place in places for port in place.numbers), key=FOR_METRICS.__contains__)
+    working = [place for place in places if place.health != "FAILING"]
+    return next((port for port in ports if any(place.serving(port) for place in working)), None)
+
+
+def _has_telling_label(setup: Setup) -> bool:
+    pods, main = [parse_pod(pod) for pod in setup.east.pods], setup.east.serving(_main_port(setup) or 0)
+    roles = [
+        (position in main, pod.labels.get("component")) for position, pod in enumerate(pods) if pod.ready
+    ]
+    wanted, others = ({role for is_main, role in roles if is_main is side} for side in (True, False))
+    return not wanted or not others or (len(wanted) == 1 and None not in wanted and not wanted & others)
+
+
+def _uneven_ports(setup: Setup) -> set[int]:
+    """Return the ports that do not lead to the same Pods as the main one."""
+    places, main = setup.clusters.values(), _main_port(setup) or 0
+    ports = {port for place in places for port in place.numbers}
+    return {port for port in ports if any(place.serving(port) != place.serving(main) for place in places)}
+
+
+def min_ready(law: int, pair: Pair) -> float:
+    """The user wants each Pod below `min-ready` to count for that part of the calls."""
+    least, port = pair.before.min_ready, pair.call.port
+    if law == 2 and len(pair.before.clusters[pair.at].serving(port)) < least:
+        return 100 / least
+    is_short = any(0 < len(to.serving(port)) < least for to in pair.before.clusters.values())
+    return ALL if law == 3 and is_short and pair.before.weights.get(pair.at) == 0 else 0
+
+
+def recovering_peer(law: int, pair: Pair) -> float:
+    """For up to 45 s, a peer that has just failed gets calls only if the stable Pods are too few."""
+    is_recovering = any(to.health == "RECOVERING" for to in pair.before.peers.values())
+    return ALL if law in {2, 6} and is_recovering else 0
+
+
+EXCEPTIONS = whole_pods, no_choice_by_port, selector_by_labels, first_port, min_ready, recovering_peer

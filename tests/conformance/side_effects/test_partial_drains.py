@@ -1,0 +1,42 @@
+"""A partial drain takes its percentage, whichever clusters get no calls, and whichever Pods the peer has."""
+
+from typing import Any
+
+import pytest
+
+from tests.conformance.side_effects.clusters import Clusters
+from tests.conformance.side_effects.loads import Call, loads_of
+from tests.conformance.side_effects.setups import Place, Setup
+
+MODES = pytest.mark.parametrize("mode", ["standalone", "addon"])
+
+
+def _place(pods: list[str], **traits: Any) -> Place:
+    return Place(["80:http", "9102"], pods, **traits)
+
+
+def _share_of_west(setup: Setup) -> float:
+    return loads_of(Clusters(setup))[Call("ztunnel-a", "ordinary", 80)].by_cluster()["west"]
+
+
+@MODES
+@pytest.mark.parametrize("drain", [0, 75])
+@pytest.mark.parametrize("distribution", ["PreferRegion", "PreferNetwork"])
+def test_a_farther_peer_does_not_count(mode: str, drain: int, distribution: str) -> None:
+    """West would have half of the calls."""
+    clusters = {
+        "east": _place(["a http"] * 12),
+        "west": _place(["a http"] * 12, flat=True, drain=50),
+        "north": _place(["a http"] * 30, region="eu", drain=drain),
+    }
+    assert _share_of_west(Setup(mode, clusters, True, distribution)) == pytest.approx(25)
+
+
+@MODES
+@pytest.mark.parametrize(("name", "workers"), [("alpha", 0), ("mid", 3), ("zulu", 9)])
+def test_on_one_network_it_leaves_out_an_exact_number_of_main_pods(
+    mode: str, name: str, workers: int
+) -> None:
+    west = _place(["a http", "b http"] * 6 + ["a"] * workers, flat=True, drain=50)
+    setup = Setup(mode, {"east": _place(["a http"] * 12), "west": west}, names={"west": name})
+    assert _share_of_west(setup) == pytest.approx(25)
