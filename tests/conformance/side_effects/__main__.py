@@ -4,6 +4,7 @@ import argparse
 import gc
 import sys
 from collections import Counter, defaultdict
+from contextlib import suppress
 
 from tests.conformance.side_effects.judge import Breach, cases_of, faults_of, shrunk
 
@@ -19,17 +20,19 @@ def main() -> int:
     tally: Counter[str] = Counter()
     kinds: dict[str, list[Breach]] = defaultdict(list)
     seed = options.seed
-    while tally["pairs"] < options.pairs:
-        for fault in faults_of(list(cases_of(seed)), tally):
-            tally["faults"] += 1
-            if isinstance(fault, Breach) and len(kinds[fault.title]) < options.shrink:
-                kinds[fault.title].append(fault)
-                fault = shrunk(fault)  # noqa: PLW2901
-            print(f"seed {seed}: {fault}", flush=True)
-        seed += 1
-    print(f"seeds {options.seed} to {seed - 1}, faults: {tally.pop('faults', 0)}")
+    with suppress(KeyboardInterrupt):
+        while tally["pairs"] < options.pairs:
+            for fault in faults_of(list(cases_of(seed)), tally):
+                tally["faults"] += 1
+                if isinstance(fault, Breach) and len(kinds[fault.title]) < options.shrink:
+                    kinds[fault.title].append(fault)
+                    fault = shrunk(fault)  # noqa: PLW2901
+                print(f"seed {seed}: {fault}", flush=True)
+            seed += 1
+    faults = tally.pop("faults", 0)
+    print(f"seeds {options.seed} to {seed - 1}, faults: {faults}")
     print(*(f"{name}: {count}" for name, count in sorted(tally.items())), sep="\n")
-    return int(bool(kinds))
+    return int(faults > 0)
 
 
 if __name__ == "__main__":
