@@ -77,6 +77,7 @@ class _Grouped(Record, frozen=True):
     selectors: dict[bytes, str]  # of the announced Pods, by address
     by_uid: dict[str, str]  # the selectors of all ready Pods
     kinds: dict[tuple[Labels, Locality], int]
+    main_kinds: dict[tuple[Labels, Locality], int]
     problems: dict[str, Diagnostic]
 
 
@@ -84,6 +85,7 @@ class LocalPodGroups:
     """Keeps, by a Service's `<namespace>/<name>`, the label `keys` and the groups that are `announced`.
 
     `kinds` counts all its ready endpoints by labels and locality, also those that peers cannot reach.
+    `main_kinds` counts those that have the main port.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
@@ -111,6 +113,9 @@ class LocalPodGroups:
         self._table = table = engine.derive("groups of Pods", ready, self._group, joined=(self.keys,))
         self.announced = engine.derive("announced groups", table, lambda _c, _k, to: to.announced)
         self.kinds = engine.derive("labels of ready Pods", table, lambda _c, _k, to: to.kinds or None)
+        self.main_kinds = engine.derive(
+            "labels of main Pods", table, lambda _c, _k, to: to.main_kinds or None
+        )
         self.diagnostics = engine.derive_many("too many groups", table, lambda _c, _k, to: to.problems)
 
     def labels_of(self, ctx: Context, uid: str, keys: Sequence[str]) -> Labels:
@@ -199,9 +204,13 @@ class LocalPodGroups:
             selectors |= dict.fromkeys(addresses, selector_of(dict(labels), keys))
         if not wanted.subsets:
             return _Grouped(
-                PodGroups(keys, tuple(groups)) if groups else NO_GROUPS, selectors, by_uid, {}, {}
+                PodGroups(keys, tuple(groups)) if groups else NO_GROUPS, selectors, by_uid, {}, {}, {}
             )
-        kinds = Counter((to, pod.locality or Locality()) for to, equal in ready.pods.items() for pod in equal)
+        every = [((to, pod.locality or Locality()), pod) for to, equal in ready.pods.items() for pod in equal]
+        kinds, main = Counter(kind for kind, _ in every), self._given.kinds.ready.main_port(ctx, info.key)
+        main_kinds = Counter(
+            kind for kind, pod in every if any(port.service_port == main for port in pod.services[0].ports)
+        )
         problems = []
         if len(groups) < len(pods) or len(wanted.keys) < len(wanted.all_keys):
             limits = SUBSET_LABELS.value, SUBSET_GROUPS.value
@@ -210,7 +219,7 @@ class LocalPodGroups:
             problems.append(
                 SubsetProblem.SubsetLabelsTooLarge(info.where, ATTACHED_FIELD, SUBSET_LABEL_BYTES.name)
             )
-        return _Grouped(PodGroups(keys, tuple(groups)), selectors, by_uid, kinds, keyed(problems))
+        return _Grouped(PodGroups(keys, tuple(groups)), selectors, by_uid, kinds, main_kinds, keyed(problems))
 
 
 def _with_keys(labels: Labels, keys: Sequence[str]) -> Labels:

@@ -86,7 +86,7 @@ class SubsetAssignments:
         judge = SubsetObstacles(
             ctx, self._given, self._tables, key, name, callers=self._callers, egress=self.egress
         )
-        kinds = ctx.get(self._tables.exports.groups.kinds, name.service)
+        kinds = ctx.get(self._tables.exports.groups.main_kinds, name.service)
         counts = {
             subset: sum(
                 pods
@@ -104,7 +104,9 @@ class SubsetAssignments:
         ]
         routed = set() if name.override_routes or name.preference.stays_on_node else judge.routed_subsets()
         for subset in name.subsets:
-            has_endpoint = subset in local or any(to.weight for peer in peers for to in peer.of(subset))
+            has_endpoint = subset in local or any(
+                to.weight for peer in peers for to in _serving(peer, subset)
+            )
             if not has_endpoint:
                 # Where the whole Service enters a peer's waypoint anyway, no route has to ask for that.
                 free = [to for to in peers if subset.name in routed or any(m.part for m in to.of(subset))]
@@ -220,11 +222,21 @@ class SubsetAssignments:
             stands_by = not peer.route.is_called
             if enters and stands_by and peer.facts.imported.service.protection.refuses_waypoints:
                 continue  # the Service's status reports such refusals only for the peers that it calls
-            if works and any(_is_possible(member.obstacle) for member in each.of(subset)):
+            if works and any(_is_possible(member.obstacle) for member in _serving(each, subset)):
                 place = order.index(peer.cluster) if peer.cluster in order else len(order)
                 ranks[peer.link] = rank, enters, is_absent, stands_by, place, peer.has_lower_priority
         best = min(ranks.values(), default=None)
         return {link for link, rank in ranks.items() if rank == best}
+
+
+def _serving(peer: PeerMembers, subset: LabelSubset) -> list[Member]:
+    """Return the members of a *subset* that have the main port. Workers with its labels are no endpoint."""
+    main = peer.peer.facts.imported.main_port
+    return [
+        to
+        for to in peer.of(subset)
+        if main not in to.missing_ports and (to.workload is None or to.workload.services[0].ports)
+    ]
 
 
 def _within_weight(members: list[Member], weight: int, pods: int) -> list[Member]:

@@ -29,6 +29,8 @@ def _place(pods: int, **traits: Any) -> Place:
     return Place(["80"], ["a http"] * pods, **traits)
 
 
+_WITH_WORKER = Place(["80:http"], ["a http version=v1", "a version=v2"])
+_OF_V2 = Place(["80:http"], ["a http version=v2"])
 RARE = {  # Few random set-ups are like these.
     "a peer that a NetworkPolicy closes gains an unready Pod, its only one": Case(
         Setup("addon", {"east": _place(0), "west": _place(0, extras=["ingress policy"]), "north": _place(2)}),
@@ -53,6 +55,17 @@ RARE = {  # Few random set-ups are like these.
         ),
         edits.port_on_one_clusters_pods,
         "west",
+    ),
+    "our workers have the only local Pods of a subset, and gain a port": Case(
+        Setup("addon", {"east": _WITH_WORKER, "west": _OF_V2}, failover=["west"], subsets="routed"),
+        edits.port_on_one_clusters_pods,
+        "east",
+    ),
+    "a near peer has only workers in a subset": Case(
+        Setup("addon", {"east": _WITH_WORKER, "west": _OF_V2}, False, "PreferNetwork", subsets="routed"),
+        edits.further_peer,
+        "east",
+        seed=1,
     ),
     "a standby beside a partial drain": Case(
         Setup(
