@@ -82,7 +82,7 @@ def min_ready(law: int, pair: Pair) -> float:
     if law == 2 and len(pair.before.clusters[pair.at].serving(port)) < least:
         return 100 / least
     is_short = any(0 < len(to.serving(port)) < least for to in pair.before.clusters.values())
-    return ALL if law == 3 and is_short and pair.before.weights.get(pair.at) == 0 else 0
+    return ALL if law == 3 and is_short and pair.after.weights.get(pair.at) == 0 else 0
 
 
 def recovering_peer(law: int, pair: Pair) -> float:
