@@ -8,6 +8,7 @@ address must have no other owner.
 """
 
 import hashlib
+from collections.abc import Iterator
 from itertools import chain
 
 import msgspec
@@ -125,7 +126,7 @@ class FlatEndpoints:
             claimant=shared(Claimant(AddressProof.IN_USE, created, origin.peer, origin.cluster)),
             names=tuple(names),
             required=tuple(self._required_ports(ctx, imported, name) for name in names),
-            undrained=self._undrained(ctx, names) if route.share < WHOLE else (),
+            undrained=tuple(self._undrained(ctx, imported, names)) if route.share < WHOLE else (),
             route=shared(route),
             main_port=imported.main_port,
             locality=origin.locality,
@@ -139,10 +140,14 @@ class FlatEndpoints:
         pods = left_out(ctx.find(self._members, key), service.route.share, service.main_port)
         return {(key[0], service.key, pod.uid): True for pod in pods}
 
-    def _undrained(self, ctx: Context, names: list[ServicePorts]) -> tuple[ServicePorts, ...]:
-        """Return what the Pods that a drain leaves out still serve: they may be the last ones with a port."""
-        plans = ((name, ctx.get(self._routing.ports.table, name.service)) for name in names)
-        return tuple(with_ports(name, plan.undrained) for name, plan in plans if plan and plan.undrained)
+    def _undrained(self, ctx: Context, imported: Import, names: list[ServicePorts]) -> Iterator[ServicePorts]:
+        """Yield what the Pods that a drain leaves out still serve: no others may have a name or port."""
+        for name in names:
+            plan = ctx.get(self._routing.ports.table, name.service)
+            if self._routing.unsteered_route(ctx, imported, name.service).share == imported.origin.share:
+                yield name  # no undrained cluster takes what this peer gives up
+            elif plan and plan.undrained:
+                yield with_ports(name, plan.undrained)
 
     def _required_ports(self, ctx: Context, imported: Import, name: ServicePorts) -> frozenset[int]:
         """Return the ports without which a Pod gets no calls of a hostname, because istiod cannot choose.

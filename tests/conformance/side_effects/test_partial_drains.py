@@ -19,6 +19,15 @@ def _share_of_west(setup: Setup) -> float:
     return loads_of(Clusters(setup))[Call("ztunnel-a", "ordinary", 80)].by_cluster()["west"]
 
 
+def test_a_name_that_only_the_drained_peer_has_keeps_its_pods() -> None:
+    west = _place(["a http"] * 2, flat=True, drain=90, extras=["alias"])
+    loads = loads_of(
+        Clusters(Setup("standalone", {"east": _place(["a http"] * 2), "west": west}, scope=True))
+    )
+    assert str(loads[Call("ztunnel-a", "alias", 80)]) == "west 100 busiest 50"
+    assert str(loads[Call("ztunnel-a", "global", 80)]) == "east 100 busiest 50"
+
+
 @MODES
 @pytest.mark.parametrize("drain", [0, 75])
 @pytest.mark.parametrize("distribution", ["PreferRegion", "PreferNetwork"])
