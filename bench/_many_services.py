@@ -20,11 +20,11 @@ from bench._addon_clusters import Site
 from bench._control_planes import Running
 from bench._peerd import free_ports
 from bench._processes import Helper
-from peerd.demo.hbone import HboneError
 from peerd.gateway.companion import find_envoy
 from peerd.gateway.open_tunnels import RULES
 from peerd.model.gateway_config import PAST_WAYPOINT, STATS_PORT
 from peerd.operate.trees import Tree
+from peerd.transport.pipes import HboneError
 from peerd.transport.tls import TlsMaterial
 from tests.support.apiserver.client import ApiFailure
 from tests.support.builders import drafts, kube_objects
