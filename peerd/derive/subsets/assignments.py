@@ -105,12 +105,12 @@ class SubsetAssignments:
         routed = set() if name.override_routes or name.preference.stays_on_node else judge.routed_subsets()
         for subset in name.subsets:
             has_endpoint = subset in local or any(
-                to.weight for peer in peers for to in _serving(peer, subset)
+                to.weight for peer in peers for to in _serving(name, peer, subset)
             )
             if not has_endpoint:
                 # Where the whole Service enters a peer's waypoint anyway, no route has to ask for that.
                 free = [to for to in peers if subset.name in routed or any(m.part for m in to.of(subset))]
-                chosen = self._last_resort(ctx, key, subset, free) if free else set()
+                chosen = self._last_resort(ctx, key, name, subset, free) if free else set()
                 peers = [_with_subset(to, subset) if to.peer.link in chosen else to for to in peers]
         peers = with_shares(name, peers, counts)
         has_others = name.is_ordinary or name.serves_locally or any(peer.is_direct for peer in whole.peers)
@@ -206,7 +206,7 @@ class SubsetAssignments:
         )
 
     def _last_resort(
-        self, ctx: Context, key: str, subset: LabelSubset, peers: Sequence[PeerMembers]
+        self, ctx: Context, key: str, name: NameFacts, subset: LabelSubset, peers: Sequence[PeerMembers]
     ) -> set[str]:
         """Return the links that serve a subset which none of the Service's usual clusters has.
 
@@ -222,21 +222,23 @@ class SubsetAssignments:
             stands_by = not peer.route.is_called
             if enters and stands_by and peer.facts.imported.service.protection.refuses_waypoints:
                 continue  # the Service's status reports such refusals only for the peers that it calls
-            if works and any(_is_possible(member.obstacle) for member in _serving(each, subset)):
+            if works and any(_is_possible(member.obstacle) for member in _serving(name, each, subset)):
                 place = order.index(peer.cluster) if peer.cluster in order else len(order)
                 ranks[peer.link] = rank, enters, is_absent, stands_by, place, peer.has_lower_priority
         best = min(ranks.values(), default=None)
         return {link for link, rank in ranks.items() if rank == best}
 
 
-def _serving(peer: PeerMembers, subset: LabelSubset) -> list[Member]:
+def _serving(name: NameFacts, peer: PeerMembers, subset: LabelSubset) -> list[Member]:
     """Return the members of a *subset* that have the main port. Workers with its labels are no endpoint."""
-    main = peer.peer.facts.imported.main_port
-    return [
-        to
-        for to in peer.of(subset)
-        if main not in to.missing_ports and (to.workload is None or to.workload.services[0].ports)
-    ]
+    main = name.preference.main_port or peer.peer.facts.imported.main_port
+
+    def has_port(member: Member) -> bool:
+        if member.workload is None:
+            return main not in member.missing_ports
+        return any(main in {0, port.service_port} for port in member.workload.services[0].ports)
+
+    return list(filter(has_port, peer.of(subset)))
 
 
 def _within_weight(members: list[Member], weight: int, pods: int) -> list[Member]:

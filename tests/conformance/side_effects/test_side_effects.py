@@ -67,6 +67,18 @@ RARE = {  # Few random set-ups are like these.
         "east",
         seed=1,
     ),
+    "a further peer has a subset's Pods, but nothing on the main port": Case(
+        Setup(
+            "addon",
+            {
+                "east": Place(["80:http", "9000:grpc"], ["a grpc version=v2"]),
+                "west": Place(["80:http", "9000:grpc"], ["a http version=v2"], waypoint=True),
+            },
+            subsets="routed",
+        ),
+        edits.further_peer,
+        "east",
+    ),
     "a standby beside a partial drain": Case(
         Setup(
             "addon",
