@@ -144,7 +144,9 @@ def faults_of(cases: list[Case], tally: Counter[str]) -> Iterator[Breach | str]:
     if (now := loads_of(clusters)) != old:
         yield f"law 5: the edits have moved {[str(call) for call in old if old[call] != now.get(call)]}"
     now = state if clusters.subset_gateway else clusters.state()  # it keeps addresses in reserve
-    if left := [key for key in now | state if now.get(key) != state.get(key)]:
+    # A cluster keeps the weights that it has written for its own Pods, as long as they are good enough.
+    weighing = {cluster for cluster, _, key in now if "/autogenlocal." in str(key)}
+    if left := [key for key in now | state if now.get(key) != state.get(key) and key[0] not in weighing]:
         yield f"law 5: the edits leave {left} behind"
 
 

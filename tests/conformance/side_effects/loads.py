@@ -95,9 +95,9 @@ class _Proxies:
         setup = self._setup
         every = {port for place in setup.clusters.values() for port in place.numbers}
         for name, host in NAMES.items():
-            if f"shop/{host}" not in self._records:
+            if f"shop/{host}" not in self._records or (host == ORDINARY and not setup.east.ports):
                 continue
-            for port in sorted(setup.east.numbers if host == ORDINARY and setup.east.ports else every):
+            for port in sorted(setup.east.numbers if host == ORDINARY else every):
                 if not setup.east.waypoint:
                     yield from (Call(f"ztunnel-{zone}", name, port) for zone in setup.zones[:2])
                 if host == ORDINARY and setup.subsets == "routed":

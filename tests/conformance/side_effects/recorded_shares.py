@@ -4,6 +4,7 @@ The record holds the set-ups themselves, so a change of `draw` does not change i
 """
 
 import argparse
+from collections import ChainMap
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from tests.conformance.side_effects.loads import loads_of
 from tests.conformance.side_effects.setups import parse
 
 RECORD = Path(__file__).with_name("recorded_shares.txt")
+PARTS = 4  # each has its own peerds
 Shares = dict[str, str]  # by call
 
 
@@ -61,7 +63,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--add", type=int, nargs="*", default=[], metavar="SEED")
     old = recorded()
-    new = present([*old, *(draw(seed).text() for seed in parser.parse_args().add)])
+    setups = [*old, *(draw(seed).text() for seed in parser.parse_args().add)]
+    found = ChainMap(*(present(setups[part::PARTS]) for part in range(PARTS)))
+    new = {setup: found[setup] for setup in setups}
     RECORD.write_text("".join(_lines(new)))
     moved = list(moves(old, new))
     print(*moved, f"Calls have moved in {len(moved)} of {len(old)} set-ups.", sep="\n")

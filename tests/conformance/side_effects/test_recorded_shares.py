@@ -2,9 +2,8 @@
 
 import pytest
 
-from tests.conformance.side_effects.recorded_shares import moves, present, recorded
+from tests.conformance.side_effects.recorded_shares import PARTS, moves, present, recorded
 
-PARTS = 4
 _ADVICE = (
     "If these calls should move, run `python -m tests.conformance.side_effects.recorded_shares`, and say in "
     "CHANGELOG.md which calls move."
