@@ -79,11 +79,18 @@ class Urgencies:
 
     def start(self, waiting: WaitingImports) -> None:
         """Judge the services of *waiting*, and again whenever anything changes that a verdict rests on."""
+
+        def follow_import(key: ImportKey, _old: object, _new: object) -> None:
+            waiting.reconsider(key[1])
+
         waiting.start(self._of)
         self._routing.follow_local_pods(waiting.reconsider)
-        self._tables.steering.table.listen(lambda _key, _old, new: new and waiting.reconsider(new.service))
-        for table in filter(None, (self._names.offers, self._routing.ranks.blocked)):
-            table.listen(lambda key, _old, _new: waiting.reconsider(key[1]))
+        self._tables.steering.table.listen(
+            lambda _k, _old, to: waiting.reconsider(to.service) if to else None
+        )
+        self._names.offers.listen(follow_import)
+        if (blocked := self._routing.ranks.blocked) is not None:
+            blocked.listen(follow_import)
 
     def _of(self, key: ImportKey) -> set[str] | None:
         """Return the links that the change of an import's names concerns, or None if one cannot wait."""

@@ -67,7 +67,7 @@ class RenewalCounts(Generic[_Key]):
     def __init__(
         self, budget: WorkBudget, links: Callable[[_Key], Collection[str]] = lambda _key: ()
     ) -> None:
-        self._links = links
+        self._links: Callable[[_Key], Collection[str]] = links
         self._budget, self._work = budget, Work(RENEWED_NAMES)
         self._counts: dict[_Key, _Renewal] = {}
         self._stored: frozenset[_Key] = frozenset()
