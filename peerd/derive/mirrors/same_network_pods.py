@@ -201,13 +201,15 @@ def _service_pods(
     peer, pods = mirrored.peer, mirrored.peer.pods if mirrored.peer.is_direct else ()
     families = mirrored.target.service.ip_families, peer.facts.imported.ip_family
     in_envoys = peer.pod_weights_in_envoys if pods else {}
+    # A higher weight needs a WorkloadEntry, which istiod lists for all ports and in our own cluster's subset.
+    counts_once = peer.facts.lacks_main_port or peer.status.subset_rule
     return {
         (key[0], pod.uid): _ServicePod(
             mirrored.target,
             with_callable_addresses(pod, *families),
             weight,
             peer.envoy.is_eligible and bool(in_envoys[pod.uid]),
-            1 if peer.status.subset_rule else in_envoys[pod.uid],
+            1 if counts_once else in_envoys[pod.uid],
             peer.ztunnel.has_all_ports,
         )
         for pod, weight in split_weight(peer.weight, pods, exact=True)

@@ -170,6 +170,7 @@ class PeerServiceFacts(Record, frozen=True):
     lacking_ports: frozenset[int] = frozenset()  # only other clusters serve these (port_plans.py)
     failing_ports: frozenset[int] = frozenset()  # those of them on which ztunnels would call it
     is_replaced: bool = False  # it stands by for that reason
+    lacks_main_port: bool = False
 
 
 class EntryAssignment(Record, frozen=True):

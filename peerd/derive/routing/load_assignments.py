@@ -129,6 +129,7 @@ class LoadAssignments:
             if plan and (lacking := plan.lacking.get(origin.peer)):
                 failing, is_replaced = plan.failing[origin.peer], origin.peer in plan.replaced
                 facts = replace(facts, lacking_ports=lacking, failing_ports=failing, is_replaced=is_replaced)
+                facts = replace(facts, lacks_main_port=plan.main not in to.usable_ports)
             peers.append(facts)
         if plan is not None:
             name = replace(name, preference=replace(name.preference, main_port=plan.main))

@@ -120,7 +120,7 @@ def _call_fractions(name: NameFacts, peers: list[PeerAssignment]) -> dict[str, f
     fractions, callers = defaultdict[str, float](float), name.preference.callers
     for weights in (weights_for_caller(name, peers, caller) for caller in callers):
         total = sum(weights.values()) * len(callers)
-        for cluster, weight in weights.items():
+        for cluster, weight in weights.items() if total else ():
             fractions[cluster] += weight / total
     waiting = {peer.cluster for peer in peers if peer.has_lower_priority or not peer.route.is_called}
     return {

@@ -85,10 +85,25 @@ def min_ready(law: int, pair: Pair) -> float:
     return ALL if law == 3 and is_short and pair.after.weights.get(pair.at) == 0 else 0
 
 
+def network_policy(law: int, pair: Pair) -> float:
+    """The user's NetworkPolicy may close the wanted cluster. The models of the proxies do not know that."""
+    extras = (extra for place in pair.before.clusters.values() for extra in place.extras)
+    is_closed = any(extra.startswith(("egress policy", "ingress policy")) for extra in extras)
+    return ALL if law == 3 and is_closed and not pair.after.clusters[pair.at].pods else 0
+
+
 def recovering_peer(law: int, pair: Pair) -> float:
     """For up to 45 s, a peer that has just failed gets calls only if the stable Pods are too few."""
     is_recovering = any(to.health == "RECOVERING" for to in pair.before.peers.values())
     return ALL if law in {2, 6} and is_recovering else 0
 
 
-EXCEPTIONS = whole_pods, no_choice_by_port, selector_by_labels, first_port, min_ready, recovering_peer
+EXCEPTIONS = (
+    whole_pods,
+    no_choice_by_port,
+    selector_by_labels,
+    first_port,
+    min_ready,
+    network_policy,
+    recovering_peer,
+)

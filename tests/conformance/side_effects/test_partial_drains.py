@@ -49,3 +49,13 @@ def test_on_one_network_it_leaves_out_an_exact_number_of_main_pods(
     west = _place(["a http", "b http"] * 6 + ["a"] * workers, flat=True, drain=50)
     setup = Setup(mode, {"east": _place(["a http"] * 12), "west": west}, names={"west": name})
     assert _share_of_west(setup) == pytest.approx(25)
+
+
+def test_its_weights_give_envoys_no_pod_without_the_main_port() -> None:
+    pods = {"east": ["a metrics"], "west": ["a metrics"] * 4, "north": ["a http metrics", "a metrics"]}
+    clusters = {key: Place(["80:http", "9090:metrics"], own, flat=key != "east") for key, own in pods.items()}
+    clusters["north"].drain = 30
+    assert (
+        str(loads_of(Clusters(Setup("addon", clusters)))[Call("Envoy", "ordinary", 80)])
+        == "north 100 busiest 100"
+    )

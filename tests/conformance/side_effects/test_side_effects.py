@@ -79,6 +79,44 @@ RARE = {  # Few random set-ups are like these.
         edits.further_peer,
         "east",
     ),
+    "no cluster has a weight among the nearest Pods of one zone": Case(
+        Setup(
+            "addon",
+            {
+                "east": Place(
+                    ["80:http", "9090:metrics"],
+                    [
+                        "b http component=web",
+                        "c http component=web",
+                        *["a component=worker"] * 3,
+                        "c component=worker",
+                    ],
+                ),
+                "west": Place(
+                    ["80:http", "9090:metrics"],
+                    ["c http", "a http", "c http"],
+                    flat=True,
+                    region="eu",
+                    health="FAILING",
+                    drain=10,
+                ),
+                "north": Place(
+                    ["80:http", "9090:metrics"],
+                    ["c metrics"],
+                    flat=True,
+                    region="eu",
+                    health="FAILING",
+                    drain=10,
+                ),
+            },
+            scope=True,
+            weights={"east": 0, "west": 1, "north": 3},
+            zones="abc",
+        ),
+        edits.further_pod,
+        "east",
+        seed=2,
+    ),
     "a standby beside a partial drain": Case(
         Setup(
             "addon",
