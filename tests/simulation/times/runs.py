@@ -75,12 +75,15 @@ async def play(scene, count, *, is_troubled, like=None, only_leaves=False):
         await mesh.wait(scene.pause)
         FAULTS[scene.fault](mesh, on=True)
         await follow_fault()
-        if not only_leaves:
+        if only_leaves:  # if two peers die, others may have left for the moment between their verdicts
+            run.left = {to: at for to, at in run.left.items() if to in like.left}
+        else:
             await end(DURING)
             FAULTS[scene.fault](mesh, on=False)
             for _ in range(_MOST_SECONDS):
                 await mesh.wait(1)
-                if endpoints() == run.ends[BEFORE]:
+                # Until both are stable, calls may still leave one for the other.
+                if endpoints() == run.ends[BEFORE] and mesh.link("west") == mesh.link("north") == "Reached":
                     break
             await end(AFTER)
     return run
