@@ -1,6 +1,7 @@
 """Requests between clusters reach the right Pod through real Envoys that peerd configures."""
 
 import asyncio
+import re
 import ssl
 from contextlib import AsyncExitStack
 
@@ -214,7 +215,7 @@ async def test_no_request_fails_when_a_pod_dies_unnoticed(clusters):
     await west.replicas[0].until_logged(31, route="exported", code=200)
     retried = [entry for entry in west.replicas[0].entries() if entry.get("attempts", 1) != 1]
     assert retried
-    assert "outlier_detection_ejections_active" in west.replicas[0].stats()
+    assert re.search(r"envoy_cluster_upstream_rq_retry\{.*reviews.*\} [1-9]", west.replicas[0].stats())
 
 
 async def test_one_of_two_replicas_drains_under_load_and_no_request_fails(clusters):
