@@ -19,11 +19,12 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.port_order import capacity_of_port
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
 from peerd.derive.routing.mixed_names import MixedNames
-from peerd.derive.routing.partial_drains import Pools, pools_of
+from peerd.derive.routing.partial_drains import NamesByShare, Pools, names_by_share, pods_on_port, pools_of
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
 from peerd.derive.routing.port_plans import Offer, Places, PortPlan, PortPlans
 from peerd.derive.routing.ranks import (
@@ -55,6 +56,7 @@ local endpoints, because these always have the weight 1.
 """
 
 _AS_NEAR_AS_OURS = True, 0
+_PoolKey = tuple[str, int, int | None, Ranks]  # a hostname, a port or 0 for the main one, and a rank
 
 _REASON_OF_HEALTH = {
     Health.RECOVERING: Reason.RECOVERING,
@@ -347,41 +349,58 @@ class Routing:
         rank = rank_of(imported) if route.last else BEST
         share, service = imported.origin.share or WHOLE, imported.service.resource_name
         is_reduced = rank is not None and ctx.get(ranks.reduced, (key, rank)) is not None
-        if share < WHOLE and (name := ctx.get(self._global_services.names, without_stand_in(key))):
-            pools = ctx.ask(self._pools, (key, rank, ranks))
-            share = pools.weight(self._nearness(ctx, name, imported), share)
+        if share < WHOLE:
+            share = self._share_in_pool(ctx, imported, (key, 0, rank, ranks))
         scale = FINER if is_reduced and not self._counted_local_pods(ctx, service, key) else 1
         return route if (share, scale) == (WHOLE, 1) else replace(route, share=share, scale=scale)
 
-    def _compute_pools(self, ctx: Context, place: tuple[str, int | None, Ranks]) -> Pools:
-        """Sum the clusters that get the calls of a hostname in one rank. Only a partial drain asks for it."""
-        key, rank, ranks = place
-        name, uncounted = (
-            ctx.get(self._global_services.names, without_stand_in(key)),
-            self._uncounted(ctx, key, ranks),
+    def by_share(self, ctx: Context, imported: Import, names: Sequence[ServicePorts]) -> NamesByShare:
+        """Group the called *names* of a partly drained peer, and their ports, by the weight that it keeps.
+
+        Other clusters may lack a name, or have other Pods for a port. In mode addon, ports have one weight.
+        """
+
+        def share_of(key: str, port: int) -> int:
+            route = self.route(ctx, imported, key)
+            if route.share == WHOLE or self._is_addon or ctx.get(self.ports.table, key) is None:
+                return route.share
+            rank = rank_of(imported) if route.last else BEST
+            return self._share_in_pool(ctx, imported, (key, port, rank, self.ranks))
+
+        return names_by_share(names, share_of)
+
+    def _share_in_pool(self, ctx: Context, imported: Import, place: _PoolKey) -> int:
+        name, share = ctx.get(self._global_services.names, without_stand_in(place[0])), imported.origin.share
+        return (
+            ctx.ask(self._pools, place).weight(self._nearness(ctx, name, imported), share) if name else share
         )
+
+    def _compute_pools(self, ctx: Context, place: _PoolKey) -> Pools:
+        """Sum the clusters that get the calls of a hostname in one rank. Only a partial drain asks for it."""
+        key, port, rank, ranks = place
+        name = ctx.get(self._global_services.names, without_stand_in(key))
         if name is None:
             return pools_of(())
-        clusters = [
-            (_AS_NEAR_AS_OURS, self._counted_local_pods(ctx, f"{name.namespace}/{name.name}", key), WHOLE)
-        ]
-        without_main_port = {to.link for to in uncounted}
+        service = f"{name.namespace}/{name.name}"
+        clusters = [(_AS_NEAR_AS_OURS, self._counted_local_pods(ctx, service, key, port), WHOLE)]
+        without_main_port = {to.link for to in (() if port else self._uncounted(ctx, key, ranks))}
         for each in self._global_services.imports_of(ctx, name.key):
             to = ranks.judged(ctx, each)
             if to.origin.peer in without_main_port or not ranks.offers(to, key):
                 continue
             route = self._route_by_health(ctx, to, key, ranks)
             if route.share and (rank_of(to) if route.last else BEST) == rank:
-                clusters.append((self._nearness(ctx, name, to), ranks.ready(to), to.origin.share or WHOLE))
+                pods = pods_on_port(to, port) if port else ranks.ready(to)
+                clusters.append((self._nearness(ctx, name, to), pods, to.origin.share or WHOLE))
         return pools_of(clusters)
 
-    def _counted_local_pods(self, ctx: Context, service: str, key: str) -> int:
+    def _counted_local_pods(self, ctx: Context, service: str, key: str, port: int = 0) -> int:
         info = self._local_service(ctx, service, key)
-        return (
-            0
-            if info is None or self.is_replaced(ctx, info, key)
-            else self._exports.count_endpoints(ctx, info.key)
-        )
+        if info is None or self.is_replaced(ctx, info, key):
+            return 0
+        if port:
+            return count_healthy(capacity_of_port(self._exports.by_ports(ctx, info.key), port))
+        return self._exports.count_endpoints(ctx, info.key)
 
     def _nearness(self, ctx: Context, name: GlobalName, imported: Import) -> tuple[bool, int]:
         return self._is_near(ctx, name, imported), self._distance(ctx, name, imported)

@@ -8,6 +8,7 @@ address must have no other owner.
 """
 
 import hashlib
+from collections import defaultdict
 from collections.abc import Iterator
 from itertools import chain
 
@@ -18,11 +19,13 @@ from peerd.derive.imports.imported_services import Import, import_key
 from peerd.derive.imports.narrow_imports import narrow_keys
 from peerd.derive.imports.network_gateways import gateway_workload
 from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.port_order import port_groups
 from peerd.derive.problems import keyed
 from peerd.derive.routing.address_owners import AddressOwners, AddressProof, Claimant, ClaimedEndpoint
-from peerd.derive.routing.decision import Routing, with_ports
+from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.partial_drains import left_out
 from peerd.derive.routing.remote_endpoints import fill_locality
+from peerd.derive.workloads.endpoints import ports_in
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
@@ -33,6 +36,7 @@ from peerd.model.record import Record, shared
 from peerd.model.routing import USUAL, WHOLE, Route
 
 _NO_PORTS = frozenset[int]()
+_Calls = frozenset[tuple[str, int]]  # hostnames, each with a port
 
 
 class _FlatService(Record, frozen=True):
@@ -44,9 +48,8 @@ class _FlatService(Record, frozen=True):
     claimant: Claimant
     names: tuple[ServicePorts, ...]  # the local Services whose calls go to the endpoints now
     required: tuple[frozenset[int], ...]  # for each of the `names`, the ports that an endpoint must have
-    undrained: tuple[ServicePorts, ...]  # the `names` with the ports that no undrained cluster serves
+    thinned: tuple[tuple[int, ServicePorts], ...]  # the share of the endpoints that a drain leaves to these
     route: Route
-    main_port: int
     locality: Locality  # of the Gateway
     narrow: dict[str, tuple[str, str]] | None  # the keys of its narrow names, as `narrow_keys` returns them
 
@@ -126,28 +129,36 @@ class FlatEndpoints:
             claimant=shared(Claimant(AddressProof.IN_USE, created, origin.peer, origin.cluster)),
             names=tuple(names),
             required=tuple(self._required_ports(ctx, imported, name) for name in names),
-            undrained=tuple(self._undrained(ctx, imported, names)) if route.share < WHOLE else (),
+            thinned=tuple(self._thinned(ctx, imported, names, route)),
             route=shared(route),
-            main_port=imported.main_port,
             locality=origin.locality,
             narrow=narrow_keys(imported) or None,
         )
 
+    def _thinned(
+        self, ctx: Context, imported: Import, names: list[ServicePorts], route: Route
+    ) -> Iterator[tuple[int, ServicePorts]]:
+        """Yield the names and ports that a partial drain takes Pods from, each with the share that stays."""
+        if route.share < WHOLE and route.scale == 1:
+            for share, alike in self._routing.by_share(ctx, imported, names).items():
+                if share < imported.origin.share:  # otherwise no undrained cluster takes what it gives up
+                    yield from ((share, name) for name in alike)
+
     def _thin_out(
         self, ctx: Context, key: tuple[str, str], service: _FlatService
-    ) -> dict[tuple[str, str, str], bool]:
-        """Return the link, the service's key and the uid of each endpoint that a partial drain leaves out."""
-        pods = left_out(ctx.find(self._members, key), service.route.share, service.main_port)
-        return {(key[0], service.key, pod.uid): True for pod in pods}
-
-    def _undrained(self, ctx: Context, imported: Import, names: list[ServicePorts]) -> Iterator[ServicePorts]:
-        """Yield what the Pods that a drain leaves out still serve: no others may have a name or port."""
-        for name in names:
-            plan = ctx.get(self._routing.ports.table, name.service)
-            if self._routing.unsteered_route(ctx, imported, name.service).share == imported.origin.share:
-                yield name  # no undrained cluster takes what this peer gives up
-            elif plan and plan.undrained:
-                yield with_ports(name, plan.undrained)
+    ) -> dict[tuple[str, str, str], _Calls]:
+        """Return the calls that a drain takes from each endpoint, by link, service's key and uid."""
+        pods, lost = ctx.find(self._members, key), defaultdict[str, set[tuple[str, int]]](set)
+        ports = {pod.uid: ports_in(pod, service.key) for pod in pods}
+        groups = port_groups(list(set(ports.values())))
+        for share, name in service.thinned:
+            for group in groups:
+                if calls := {
+                    (name.service, to.service_port) for to in name.ports if to.service_port in group
+                }:
+                    for pod in left_out([pod for pod in pods if group <= ports[pod.uid]], share):
+                        lost[pod.uid] |= calls
+        return {(key[0], service.key, uid): frozenset(calls) for uid, calls in lost.items()}
 
     def _required_ports(self, ctx: Context, imported: Import, name: ServicePorts) -> frozenset[int]:
         """Return the ports without which a Pod gets no calls of a hostname, because istiod cannot choose.
@@ -183,20 +194,17 @@ class FlatEndpoints:
             for narrow in self._narrow_services(ctx, service, workload.name)
         ]
         # An endpoint that gets no calls stays, but serves no Service (see `remote_workloads`).
-        drained = [
-            (each, entry)
-            for each, entry in served
-            if _is_thinned(each) and ctx.get(self._left_out, (key[0], entry.service, workload.uid))
-        ]
-        used = [(each, entry) for each, entry in served if each.names and (each, entry) not in drained]
+        used = [(each, entry) for each, entry in served if each.names]
         services = [
             _with_targets(name, entry)
             for service, entry in used
             for name, required in zip(service.names, service.required, strict=True)
             if entry.ports and (not required or required <= {port.service_port for port in entry.ports})
         ]
-        spared = (_with_targets(name, entry) for each, entry in drained for name in each.undrained)
-        services += (name for name in spared if name.ports)
+        for each, entry in served:
+            if each.thinned and (lost := ctx.get(self._left_out, (key[0], each.key, workload.uid))):
+                services = list(_without(services, lost))
+                used.remove((each, entry))  # so another service sets the weight
         first = (used or served)[0][0]
         count = first.route.weight(workload.weight)
         capacity = None if workload.capacity is None and count == 1 else count
@@ -327,7 +335,15 @@ def _with_targets(name: ServicePorts, entry: ServicePorts) -> ServicePorts:
 
 def _is_thinned(service: _FlatService) -> bool:
     """Return whether a partial drain leaves out some endpoints, because their weights cannot be lower."""
-    return service.route.share < WHOLE and service.route.scale == 1
+    return bool(service.thinned)
+
+
+def _without(names: list[ServicePorts], lost: _Calls) -> Iterator[ServicePorts]:
+    """Yield the *names* without their *lost* ports, unless they lose all."""
+    for name in names:
+        ports = tuple(port for port in name.ports if (name.service, port.service_port) not in lost)
+        if ports or not name.ports:
+            yield ServicePorts(name.service, ports)
 
 
 def _imports_of(key: tuple[str, str], workload: Workload) -> set[tuple[str, str]]:

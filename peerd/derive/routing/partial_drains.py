@@ -1,17 +1,23 @@
 """Computes the weight that a partly drained peer keeps, so that it gives up exactly its percentage of calls.
 
 What it gives up goes to the clusters with which it shares the calls. Only these count: a farther cluster, or
-one that stands by, takes no call, so it must not change anybody's weight.
+one that stands by, takes no call, so it must not change anybody's weight. Each name and port has its own.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 
 from xxhash import xxh64_intdigest
 
-from peerd.model.address import Locality, Workload, WorkloadStatus
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.local.port_order import capacity_of_port
+from peerd.limits import PORT_SETS
+from peerd.model.address import Locality, Port, ServicePorts, Workload, WorkloadStatus
+from peerd.model.federation import count_healthy
 from peerd.model.record import Record
 from peerd.model.routing import WHOLE
+
+NamesByShare = dict[int, tuple[ServicePorts, ...]]
 
 
 class Pools(Record, frozen=True):
@@ -39,21 +45,44 @@ def pools_of(clusters: Iterable[tuple[Hashable, int, int]]) -> Pools:
     return pools
 
 
-def kind_of(pod: Workload, main_port: int) -> tuple[bool, bool, Locality]:
+def pods_on_port(peer: Import, port: int) -> int:
+    """Return how many ready Pods of a peer take our calls to a *port*."""
+    if port not in peer.usable_ports:
+        return 0
+    sets = peer.service.port_sets
+    return count_healthy(capacity_of_port(sets, port) if sets else peer.service.capacity)
+
+
+def names_by_share(names: Iterable[ServicePorts], share_of: Callable[[str, int], int]) -> NamesByShare:
+    """Group *names* and their ports by the share of each. Groups over the limit join the first."""
+    groups: dict[int, dict[str, list[Port]]] = {}
+    for name in names:
+        for port in name.ports or (None,):
+            share = share_of(name.service, port.service_port if port else 0)
+            if share not in groups and len(groups) >= PORT_SETS.value:
+                share = next(iter(groups))
+            groups.setdefault(share, {}).setdefault(name.service, []).extend([port] if port else ())
+    return {
+        share: tuple(ServicePorts(key, tuple(ports)) for key, ports in group.items())
+        for share, group in groups.items()
+    }
+
+
+def kind_of(pod: Workload, main_port: int = 0) -> tuple[bool, bool, Locality]:
     """Return a key that puts similar Pods together, so that a drain takes its percentage of each kind."""
     ports = {port.service_port for entry in pod.services for port in entry.ports}
     return pod.status is not WorkloadStatus.HEALTHY, main_port not in ports, pod.locality or Locality()
 
 
-def left_out(pods: Iterable[Workload], share: int, main_port: int) -> Iterator[Workload]:
+def left_out(pods: Iterable[Workload], share: int) -> Iterator[Workload]:
     """Yield the *pods* that get no calls, so that the others have this *share* of the peer's usual weight.
 
     Our own Pods have the weight 1, and no weight can be lower. A hash chooses among Pods of one kind, so that
     a further Pod changes the part of few others.
     """
     kinds = defaultdict[Hashable, list[Workload]](list)
-    for pod in sorted(pods, key=lambda pod: (kind_of(pod, main_port), xxh64_intdigest(pod.name.encode()))):
-        kinds[kind_of(pod, main_port)].append(pod)
+    for pod in sorted(pods, key=lambda pod: (kind_of(pod), xxh64_intdigest(pod.name.encode()))):
+        kinds[kind_of(pod)].append(pod)
     counted = kept = 0
     for alike in kinds.values():
         counted += len(alike)

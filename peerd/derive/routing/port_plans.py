@@ -55,7 +55,6 @@ class PortPlan(Record, frozen=True):
     differs: bool  # whether the clusters serve different ports now
     needed: dict[str, _Ports]  # the peers that get calls despite healthier clusters, and on which ports
     uncounted: tuple[Offer, ...]  # the sums of Pods have these, but they get no call to the main port
-    undrained: _Ports = frozenset()  # only partly drained peers serve these, so a drain leaves them alone
     # Only in mode addon:
     lacking: dict[str, _Ports] = {}  # the ports that only other clusters serve completely
     failing: dict[str, _Ports] = {}  # those of them on which ztunnels would call it
@@ -71,13 +70,11 @@ def plan_by_port(offers: Sequence[Offer], main: int) -> PortPlan:
         best |= dict.fromkeys(offer.served, offer.rank)
     first = min(best.values(), default=BEST)
     kept = {to.link: frozenset(p for p in to.served if first < best[p] == to.rank) for to in offers}
-    covered = {p for to in offers if to.share in {0, WHOLE} for p in to.served if best[p] == to.rank}
     return PortPlan(
         main,
         differs=any(len(to.served) < len(best) for to in offers),
         needed={link: ports for link, ports in kept.items() if ports},
         uncounted=tuple(to for to in offers if main not in to.served),
-        undrained=frozenset(best.keys() - covered),
     )
 
 

@@ -38,7 +38,7 @@ from peerd.model.hop import HOP_PORT, HopAddress
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import shared
-from peerd.model.routing import USUAL, Route
+from peerd.model.routing import USUAL, WHOLE, Route
 
 
 def split(capacity: int, gateways: int, before: int = 0) -> tuple[int, ...]:
@@ -92,13 +92,14 @@ def remote_workloads(
     route: Route = USUAL,
     hop: NamespacedHostname | None = None,
     port_set: PortSet | None = None,
+    tag: str = "",
 ) -> dict[str, Workload]:
     """Return the Workloads of an import by uid: one for each combination of network, locality and gateway.
 
     *services* are this cluster's Services that lead to the import. They list only ports that the peer has.
     Without a gateway there is no Workload. For a peer on *own_network*, the cluster name is added to the
     network name, because ztunnel uses gateways only for other networks. A *hop* replaces the gateways.
-    With a *port_set*, the Workloads stand for all endpoints that have its ports.
+    With a *port_set*, the Workloads stand for all endpoints that have its ports. A *tag* changes the uids.
 
     A Workload that gets no calls stays, but serves no Service. If it were removed, a ztunnel that reconnects
     after our restart would keep the old one until the peer has synced, which a dead peer never does (D13).
@@ -116,7 +117,7 @@ def remote_workloads(
         used = healthiest(entrances)
         shares = dict(zip(used, split(weight, len(used), before), strict=True))
         for gateway in entrances:
-            uid = remote_uid(imported, _text(capacity.network, locality, gateway.address) + suffix)
+            uid = remote_uid(imported, _text(capacity.network, locality, gateway.address) + suffix + tag)
             workloads[uid] = Workload(
                 uid=uid,
                 name=uid,
@@ -253,15 +254,19 @@ class RemoteEndpoints:
         if imported.is_direct or not imported.origin.flat:
             networks.discard(own)
         gateways = [to for network in sorted(networks) for to in self._gateways.for_calls(ctx, link, network)]
-        services = shared(tuple(names))
         hop = None if self._has_mirrors and imported.origin.flat else self._hop.host(ctx, link)
-        build = partial(remote_workloads, imported, gateways, own_network=own, route=route, hop=hop)
-        if self._has_mirrors or not imported.service.port_sets:
-            return build(services)
+        build = partial(remote_workloads, imported, gateways, own_network=own, hop=hop)
+        has_sets = imported.service.port_sets and not self._has_mirrors
+        if not has_sets and route.share == WHOLE:
+            return build(shared(tuple(names)), route=route)
         workloads: dict[str, Workload] = {}
-        for each in _by_port(imported):
-            served = (with_ports(name, each.ports) for name in names)
-            workloads |= build(tuple(name for name in served if name.ports), port_set=each)
+        for each in _by_port(imported) if has_sets else (None,):
+            served = [cut for to in names if (cut := with_ports(to, each.ports)).ports] if each else names
+            # A Workload has one weight, so each further share of a partial drain needs Workloads of its own.
+            shares = self._routing.by_share(ctx, imported, served) if route.share < WHOLE else None
+            for position, (share, alike) in enumerate((shares or {route.share: tuple(served)}).items()):
+                own_route, tag = replace(route, share=share), f"/{position}" if position else ""
+                workloads |= build(shared(alike), route=own_route, port_set=each, tag=tag)
         return workloads
 
     def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:

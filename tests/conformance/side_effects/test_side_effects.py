@@ -29,6 +29,11 @@ def _place(pods: int, **traits: Any) -> Place:
     return Place(["80"], ["a http"] * pods, **traits)
 
 
+def _with_metrics(pods: int, workers: int, **traits: Any) -> Place:
+    return Place(_TWO_PORTS, ["a http metrics"] * pods + ["a metrics"] * workers, **traits)
+
+
+_TWO_PORTS = ["80:http", "9090:metrics"]
 _WITH_WORKER = Place(["80:http"], ["a http version=v1", "a version=v2"])
 _OF_V2 = Place(["80:http"], ["a http version=v2"])
 RARE = {  # Few random set-ups are like these.
@@ -129,6 +134,41 @@ RARE = {  # Few random set-ups are like these.
         edits.first_pod,
         "north",
     ),
+    "a partial drain of a port that has other Pods than the main one": Case(
+        Setup("standalone", {"east": _with_metrics(1, 4), "west": _with_metrics(10, 4)}, distribution="Any"),
+        edits.more_drain,
+        "west",
+        seed=1,
+    ),
+    "a farther peer gains the port that only a partly drained one serves": Case(
+        Setup(
+            "standalone",
+            {
+                "east": Place(_TWO_PORTS, ["a http"]),
+                "west": _with_metrics(1, 1, flat=True, drain=30),
+                "north": Place(_TWO_PORTS, ["a"]),
+            },
+            scope=True,
+        ),
+        edits.canary_with_a_new_port,
+        "north",
+    ),
+    **{
+        f"a peer without the alias beside a partial drain, in {mode}": Case(
+            Setup(
+                mode,
+                {
+                    "east": _place(0),
+                    "west": _place(6, drain=30, extras=["alias"]),
+                    "north": _place(1, extras=["alias"]),
+                },
+                scope=True,
+            ),
+            edits.further_peer,
+            "west",
+        )
+        for mode in ("standalone", "addon")
+    },
 }
 
 

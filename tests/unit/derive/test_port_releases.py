@@ -166,3 +166,15 @@ def test_peers_that_have_none_of_our_ports_yield_to_a_dead_one_that_has():
     mesh.probed("west", FAILING)
     change(mesh, "west", *app("west", 1))
     assert percent(mesh, HOST) == {"west": 100}
+
+
+@both_networks
+def test_a_partial_drain_takes_its_percentage_of_each_port(flat):
+    """West would have 80 % of the calls to the main port, and half of those to the other."""
+    exporters = members("east", "exporter", 8, {"metrics": 9090})
+    mesh = mesh_in(
+        Mesh, [*app("east", 0, 4), *exporters], lambda to: app(to, 4, 12) if to == "west" else [], flat=flat
+    )
+    drain(mesh, "west", 50)
+    assert percent(mesh, ORDINARY, 9090) == {"east": 75, "west": 25}
+    assert percent(mesh, ORDINARY)["west"] == 43
