@@ -110,8 +110,9 @@ def weights_for_caller(name: NameFacts, peers: Sequence[PeerAssignment], caller:
     for level, cluster, weight in endpoints:
         if level >= nearest:
             weights[cluster] += weight
-    if name.cluster in weights:
-        weights[name.cluster] += name.local_weight - count_healthy(name.local_endpoints)
+    if name.cluster in weights:  # the nearest of our Pods have only their part of the weight of all
+        part = weights[name.cluster] * name.local_weight / count_healthy(name.local_endpoints)
+        weights[name.cluster] = max(1, round(part))
     return weights
 
 
@@ -120,7 +121,7 @@ def _call_fractions(name: NameFacts, peers: list[PeerAssignment]) -> dict[str, f
     fractions, callers = defaultdict[str, float](float), name.preference.callers
     for weights in (weights_for_caller(name, peers, caller) for caller in callers):
         total = sum(weights.values()) * len(callers)
-        for cluster, weight in weights.items() if total else ():
+        for cluster, weight in weights.items():
             fractions[cluster] += weight / total
     waiting = {peer.cluster for peer in peers if peer.has_lower_priority or not peer.route.is_called}
     return {
