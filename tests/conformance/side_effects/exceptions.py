@@ -5,7 +5,7 @@ Each returns how many points of a breach of one law it excuses.
 
 from tests.conformance.side_effects.laws import Pair
 from tests.conformance.side_effects.loads import ENVOY
-from tests.conformance.side_effects.setups import BY_AGE, FOR_METRICS, Setup, parse_pod
+from tests.conformance.side_effects.setups import BY_AGE, FOR_METRICS, Place, Setup, parse_pod
 
 ALL = 100
 
@@ -88,8 +88,46 @@ def min_ready(law: int, pair: Pair) -> float:
 def network_policy(law: int, pair: Pair) -> float:
     """The user's NetworkPolicy may close the wanted cluster. The models of the proxies do not know that."""
     extras = (extra for place in pair.before.clusters.values() for extra in place.extras)
-    is_closed = any(extra.startswith(("egress policy", "ingress policy")) for extra in extras)
+    closing = (extra for extra in extras if not extra.endswith("to west north south"))
+    is_closed = any(extra.startswith(("egress policy", "ingress policy")) for extra in closing)
     return ALL if law == 3 and is_closed and not pair.after.clusters[pair.at].pods else 0
+
+
+def other_waypoint(law: int, pair: Pair) -> float:
+    """The user wants sticky sessions, or gave the waypoints other rules, so ours may not go past a peer's.
+
+    Istio's waypoints cannot tell a peer's requests from local ones, and two could pass one back and forth. So
+    that peer stands by while we have a Pod, even if our weight is 0.
+    """
+    east = pair.before.east
+    if law != 3 or not (pair.before.is_addon and east.waypoint and east.pods) or pair.after.east.pods:
+        return 0
+    takers = pair.new.by_cluster()
+    return sum(takers[key] for key, to in pair.before.peers.items() if _needs_its_waypoint(to, east))
+
+
+def _needs_its_waypoint(peer: Place, east: Place) -> bool:
+    differences = set(peer.extras) ^ set(east.extras)
+    diverts = (
+        "route" in differences and "route" in peer.extras and peer.numbers != [80]
+    )  # it leads to port 80
+    is_sticky = "rule: hash" in (*peer.extras, *east.extras)
+    return peer.waypoint and (diverts or is_sticky or any(to.startswith("policy:") for to in differences))
+
+
+def policy_past_no_gateway(law: int, pair: Pair) -> float:
+    """Another team's route would skip that team's policy in a peer whose Pods we call directly.
+
+    No gateway is there to refuse that team's waypoint. istiod gives all Envoys the same endpoints, and by a
+    global name also the ztunnels. So the policy holds only if all these leave that peer.
+    """
+    old, new = pair.before.peers.get(pair.at), pair.after.peers.get(pair.at)
+    if law != 1 or old is None or new is None or not new.flat or new.waypoint:
+        return 0
+    is_shared = pair.before.is_addon and (pair.call.caller == ENVOY or pair.call.name != "ordinary")
+    gains_policy = any(extra.startswith("lab's policy") for extra in set(new.extras) - set(old.extras))
+    is_skipped = gains_policy and "lab's old route" in pair.before.east.extras
+    return ALL if is_shared and is_skipped and pair.old.by_cluster()[pair.at] == -pair.gain > 0 else 0
 
 
 def recovering_peer(law: int, pair: Pair) -> float:
@@ -105,5 +143,7 @@ EXCEPTIONS = (
     first_port,
     min_ready,
     network_policy,
+    other_waypoint,
+    policy_past_no_gateway,
     recovering_peer,
 )

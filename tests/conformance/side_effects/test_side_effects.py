@@ -12,6 +12,7 @@ import pytest
 
 from peerd.derive.routing.partial_drains import Pools
 from tests.conformance.side_effects import edits, neighbours
+from tests.conformance.side_effects.clusters import Clusters
 from tests.conformance.side_effects.judge import Breach, Case, cases_of, faults_of, judge, shrunk
 from tests.conformance.side_effects.setups import Place, Setup
 
@@ -36,6 +37,18 @@ def _with_metrics(pods: int, workers: int, **traits: Any) -> Place:
 _TWO_PORTS = ["80:http", "9090:metrics"]
 _WITH_WORKER = Place(["80:http"], ["a http version=v1", "a version=v2"])
 _OF_V2 = Place(["80:http"], ["a http version=v2"])
+_ROUTE = ["lab's old route"]
+_BESIDE_A_ROUTE = Setup(
+    "addon",
+    {"east": _place(0, extras=_ROUTE), "north": _place(1, extras=_ROUTE, flat=True)},
+    scope=True,
+    lab=True,
+)
+_WITH_OTHER_ROUTE = Setup(
+    "addon",
+    {"east": Place(["9102"], ["a"], True), "south": Place(["9102"], ["a"], True, ["route"])},
+    weights={"east": 0, "south": 1},
+)
 RARE = {  # Few random set-ups are like these.
     "a peer that a NetworkPolicy closes gains an unready Pod, its only one": Case(
         Setup("addon", {"east": _place(0), "west": _place(0, extras=["ingress policy"]), "north": _place(2)}),
@@ -153,6 +166,12 @@ RARE = {  # Few random set-ups are like these.
         edits.canary_with_a_new_port,
         "north",
     ),
+    "another team's policy in a peer that no gateway guards": Case(
+        _BESIDE_A_ROUTE, neighbours.foreign_policy, "north", seed=0
+    ),
+    "a peer's waypoint has a route of its own, and we have the weight 0": Case(
+        _WITH_OTHER_ROUTE, edits.unwanted_cluster_loses_its_pods, "east"
+    ),
     **{
         f"a peer without the alias beside a partial drain, in {mode}": Case(
             Setup(
@@ -175,6 +194,21 @@ RARE = {  # Few random set-ups are like these.
 @pytest.mark.parametrize("name", RARE)
 def test_a_rare_pair_keeps_the_laws(name: str) -> None:
     assert [str(fault) for fault in faults_of([RARE[name]], Counter())] == []
+
+
+@pytest.mark.parametrize(
+    ("name", "exception", "code"),
+    [
+        ("another team's policy", "policy_past_no_gateway", "ForeignRouteNotRefused"),
+        ("a peer's waypoint has a route", "other_waypoint", "WaypointDoesNotSpread"),
+    ],
+)
+def test_peerd_reports_where_a_peers_rules_overrule_a_law(name: str, exception: str, code: str) -> None:
+    case, tally = next(case for key, case in RARE.items() if key.startswith(name)), Counter[str]()
+    assert list(faults_of([case], tally)) == []
+    assert tally[f"calls excused by {exception}"]
+    reported = (key for setup in (case.setup, case.edited()) for key in Clusters(setup).east.diagnostics)
+    assert any(key.startswith(code) for key in reported)
 
 
 def test_the_judge_finds_a_wrong_rule_and_shrinks_its_example(monkeypatch: pytest.MonkeyPatch) -> None:
