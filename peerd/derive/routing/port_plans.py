@@ -163,7 +163,12 @@ class PortPlans:
         return engine.derive("services that choose by port", self.table, by_port, joined=(usual,))
 
     def _with_ordinary_name(self, _ctx: Context, key: str, name: GlobalName) -> tuple[str, ...]:
-        """Our Service may define only the global name, so the ordinary one does not show the difference."""
+        """Our Service may define only the global name, so the ordinary one does not show the difference.
+
+        Our own ztunnels need no plan for that, because its Service already lets them choose by port.
+        """
+        if self._places is None:
+            return (key,)
         return tuple({key, f"{name.namespace}/{self._names.local_host(name.name, name.namespace)}"})
 
     def _of_import(self, ctx: Context, _key: tuple[str, str], _received: object) -> tuple[str, ...] | None:
