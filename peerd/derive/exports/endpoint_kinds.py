@@ -63,7 +63,7 @@ class Template(Record, frozen=True, order=True):
 class EndpointKinds:
     """`kinds`, `owners` and `templates`, each by the resource name of a service; and all `shapes` of Pods.
 
-    `ready` counts the ready endpoints. `states` has each shape with whether some such Pods are ready.
+    `ready` counts the ready endpoints.
     """
 
     def __init__(
@@ -82,8 +82,7 @@ class EndpointKinds:
         )
         kinds = engine.distinct("kinds of endpoints", workloads, _kinds)
         owners = engine.distinct("owners of unreachable endpoints", (self.without_ztunnel,), _owners)
-        self.states = engine.distinct("shapes of pods, ready or not", (pods,), _states)
-        self.shapes = shapes = engine.distinct("shapes of pods", (self.states,), lambda state: state[:1])
+        self.shapes = shapes = engine.distinct("shapes of pods", (pods,), _shapes)
         of_shapes = engine.derive("templates of shapes", shapes, self._templates)
         templates = engine.distinct("templates of pods", (of_shapes,), lambda each: each)
         self.kinds = _by_service(engine, kinds, lambda kind: kind.entry.service)
@@ -119,8 +118,8 @@ def _kinds(workload: Workload) -> Iterable[Kind]:
     ]
 
 
-def _states(pod: PodFacts) -> Iterable[tuple[PodShape, bool]]:
-    return () if pod.terminating else ((pod.shape, pod.healthy),)
+def _shapes(pod: PodFacts) -> Iterable[PodShape]:
+    return () if pod.terminating else (pod.shape,)
 
 
 def _owners(workload: Workload) -> Iterable[Owner]:

@@ -33,6 +33,11 @@ def capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[CapacityKey, in
     ]
 
 
+def _service_and_gateway(key: CapacityKey, _ready: PortSet) -> list[tuple[str, bool]]:
+    service, _network, _locality, accepts_gateway, _ports = key
+    return [(service, accepts_gateway)]
+
+
 class ReadyEndpoints:
     """Answers for each local service, by its resource name.
 
@@ -47,8 +52,7 @@ class ReadyEndpoints:
         self._services = endpoints.hostnames.table
         sums = engine.aggregate("capacity sums", workloads, capacity_of)
         ready = engine.derive("capacity", sums, self._port_set)
-        # Key: the service, and whether the endpoints accept calls from a gateway.
-        self._ready = engine.index("capacity of services", ready, lambda key, _ready: (key[::3],))
+        self._ready = engine.index("capacity of services", ready, _service_and_gateway)
         ports = engine.derive("ports of ready endpoints", ready, lambda _ctx, _key, each: each.ports)
         self._ports = engine.index("ports of ready endpoints by service", ports, lambda key, _ports: key[:1])
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from peerd.derive import labels
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.pod_facts import PodShape
+from peerd.derive.local.pod_facts import PodFacts, PodShape
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -42,9 +42,10 @@ class PodSelectors:
         namespaces = engine.distinct(
             "namespaces of such names", (uneven,), lambda to: [to.info.object.namespace]
         )
+        pods = engine.while_any(namespaces, given.inputs.pods)
         self._shapes = engine.index(
             "shapes of their Pods",
-            given.kinds.states,
+            engine.distinct("shapes of Pods, ready or not", (pods,), _shape_and_readiness),
             lambda _key, state: [state[0].namespace],
             wanted=namespaces,
         )
@@ -95,6 +96,10 @@ class PodSelectors:
         return keyed(
             [AddonProblem.PodsLackPort(scoped.info.where, "spec.selector", scoped.definition.host, ports)]
         )
+
+
+def _shape_and_readiness(pod: PodFacts) -> list[tuple[PodShape, bool]]:
+    return [] if pod.terminating else [(pod.shape, pod.healthy)]
 
 
 def _only_of(wanted: Sequence[PodShape], others: Sequence[PodShape]) -> dict[str, str]:
