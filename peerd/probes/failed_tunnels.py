@@ -58,6 +58,10 @@ async def read_failures(ip: str) -> Failures:
     return {host: count for host, count in failures.items() if count}
 
 
+def _warn(ip: str, problem: str, fix: str) -> None:
+    log.warning("gateway_not_read", address=join_address(ip, STATS_PORT), problem=problem, fix=fix)
+
+
 @dataclass(slots=True)
 class _Pod:
     failures: Failures | None = None  # at the last reading
@@ -98,22 +102,14 @@ class FailedTunnels:
         except TimeoutError:
             pod.late += 1
             if pod.late == _MISSED_ROUNDS:
-                log.warning(
-                    "gateway_not_read",
-                    address=join_address(ip, STATS_PORT),
-                    problem="it answers late",
-                    fix="give the gateway more CPU time; until then, calls leave a broken service late",
-                )
+                fix = "give the gateway more CPU time; until then, calls stay longer on a broken service"
+                _warn(ip, "it answers late", fix)
             return
         except OSError as error:
             pod.missed += 1
             if pod.missed == _MISSED_ROUNDS:
-                log.warning(
-                    "gateway_not_read",
-                    address=join_address(ip, STATS_PORT),
-                    problem=str(error) or "no answer",
-                    fix="let peerd reach this port; until then, peers probe all our services in turns",
-                )
+                fix = "let peerd reach this port; until then, peers probe all our services in turns"
+                _warn(ip, str(error) or "no answer", fix)
             return
         before = failures if pod.failures is None else pod.failures  # the first counts may be days old
         pod.failures, pod.missed, pod.late = failures, 0, 0

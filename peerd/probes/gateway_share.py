@@ -8,10 +8,13 @@ namespace owes its own attempts, and the share pays off all debts evenly.
 from math import inf
 
 ATTEMPTS = 10
-"""Of one check. A gateway chooses the Pod. With one bad Pod of two, one check in a thousand meets only it."""
+"""The most attempts in one check of a service.
+
+The gateway chooses a Pod for each attempt. If one of two Pods is bad, only one check in a thousand fails.
+"""
 _BURST = 30  # attempts that one namespace may owe
 _BURST_SECONDS = 30.0  # or as many as the share pays in this time, if that is more
-_BURSTS = 4  # that all namespaces may owe together
+_BURSTS = 4  # all namespaces together may owe this many bursts
 
 
 class GatewayShare:
@@ -20,7 +23,6 @@ class GatewayShare:
     def __init__(self) -> None:
         self.checked_at = -inf  # when the last check of a single service began
         self._owed: dict[str, float] = {}
-        self._total = 0.0
         self._paid_at = -inf
 
     def pay(self, now: float, seconds: float) -> None:
@@ -32,19 +34,17 @@ class GatewayShare:
             left -= paid
             if paid < owed:
                 self._owed[namespace] = owed - paid
-        self._total = sum(self._owed.values())
 
     def has_room(self, namespace: str, seconds: float) -> bool:
         """Return whether *namespace* may begin a check.
 
-        One in debt never owes more than is still free. So it stops first, and leaves room for the others.
+        A namespace that already owes attempts is stopped before the gateway's whole burst is used up.
+        So one that owes none still finds room.
         """
         burst = max(_BURST, _BURST_SECONDS / seconds)
-        owed, free = self._owed.get(namespace, 0), _BURSTS * burst - self._total
+        owed, free = self._owed.get(namespace, 0), _BURSTS * burst - sum(self._owed.values())
         return owed + ATTEMPTS <= min(burst, free - ATTEMPTS) if owed else free > 0
 
     def charge(self, namespace: str, attempts: int) -> None:
         """Add to the debt of *namespace*. A negative number gives back what a check has not used."""
-        before = self._owed.get(namespace, 0)
-        self._owed[namespace] = max(0, before + attempts)
-        self._total += self._owed[namespace] - before
+        self._owed[namespace] = max(0, self._owed.get(namespace, 0) + attempts)

@@ -323,7 +323,7 @@ class WorkloadProber:
         return namespace if queue is self._urgent else _ROUTINE
 
     def _attempt_seconds(self, link: LinkResults) -> float:
-        """Return the seconds between two attempts at a gateway. An older peer does not count its callers."""
+        """Return the seconds between two attempts at a gateway. For an older peer, count our own links."""
         return (link.known.callers or len(self._links) or 1) / GATEWAY_PROBES.value
 
     async def _check_service(self, group: Group, target: Target, payer: str) -> None:

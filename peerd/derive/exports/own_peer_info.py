@@ -162,7 +162,7 @@ class OwnPeerInfo:
 
 
 def _rounded_up(links: int) -> int:
-    """Add less than a quarter, so that not each new link is news to all peers."""
+    """Round the number up by less than a quarter, so that peers need no update for each new link."""
     step = 1 << max(0, links.bit_length() - 3)
     return links + -links % step
 
