@@ -41,6 +41,7 @@ from peerd.model.changes import (
     Change,
     FailedTunnelsChange,
     GatewayHistoryChange,
+    GatewayReading,
     ImportChange,
     ImportedWorkloadChange,
     IstiodChange,
@@ -130,7 +131,7 @@ class Inputs:
         self.probes: Input[str, Probed] = engine.input("results of probes")
         self.renewed_parts: Input[tuple[str, str], int] = engine.input("renewals of dead connections")
         self.failed_hosts: Input[str, bool] = engine.input("hosts that our gateways failed to reach")
-        self.reads_gateways: Input[str, bool] = engine.input("whether all gateway Pods are read")
+        self.reads_gateways: Input[str, GatewayReading] = engine.input("whether all gateway Pods are read")
         self.imports: Input[tuple[str, str], FederatedService] = engine.input("imports")
         self.imported_workloads: Input[tuple[str, str], Workload] = engine.input("imported workloads")
         self.takeovers: Input[str, Takeover] = engine.input("recorded takeovers")
@@ -229,7 +230,7 @@ class Inputs:
         elif isinstance(change, ProbeChange):
             yield self.probes, str(change.peer), change.probed
         else:
-            yield self.reads_gateways, ONLY, False if change.is_unread else change.is_complete or None
+            yield self.reads_gateways, ONLY, change.reading
             for host in sorted(change.hosts | self.failed_hosts.values.keys()):
                 yield self.failed_hosts, host, host in change.hosts or None
 

@@ -3,6 +3,7 @@
 In every change, a new value of None means that the item was deleted or withdrawn.
 """
 
+from enum import Enum, auto
 from typing import Any
 
 from peerd.model.address import Workload
@@ -76,12 +77,19 @@ class RenewedPartsChange(Record, frozen=True):
     parts: int
 
 
+class GatewayReading(Enum):
+    """Whether peerd can read the failed tunnels of its gateway Pods."""
+
+    NO_PODS = auto()
+    COMPLETE = auto()
+    INCOMPLETE = auto()
+
+
 class FailedTunnelsChange(Record, frozen=True):
     """News about the tunnels that our own gateways could not open."""
 
     hosts: frozenset[str]  # the `statistics_name` of all that have failed lately
-    is_complete: bool  # all gateway Pods are read
-    is_unread: bool = False  # there is one that cannot be read
+    reading: GatewayReading
 
 
 class AllocationChange(Record, frozen=True):

@@ -21,6 +21,9 @@ LOSSY = "Lossy"
 OWN_GATEWAY = "local"
 """Stands in place of a link's key for connections that Envoys open to this cluster's gateway."""
 
+OUR_CLUSTER = ""
+"""Stands in place of a link's key for this cluster, wherever it is listed beside its peers."""
+
 MOST_COMPARED_CLUSTERS = 64
 """With more clusters, finding out whether a change of health can wait would cost more than it saves."""
 
@@ -254,8 +257,8 @@ class ReplicaState(StrEnum):
     STOPPING = "stopping"
 
 
-class Route(Record, frozen=True):
-    """One cluster's part in the calls of one name."""
+class CallShare(Record, frozen=True):
+    """One cluster's part in the calls of one name. The code calls this its route; it is no HTTPRoute."""
 
     reason: Reason = Reason.SERVING
     share: int = WHOLE  # of the usual weight of its endpoints; 0: it gets no new connections
@@ -308,7 +311,7 @@ class Route(Record, frozen=True):
         return Effect.MOVED if self.reason in _AVOIDED else Effect.NONE
 
 
-USUAL = Route()
+USUAL = CallShare()
 
 
 def unusable_ports_text(missing: Sequence[int], closed: Sequence[int]) -> str:
@@ -324,8 +327,8 @@ class ClusterRoute(Record, frozen=True):
     """A route, with the cluster that it leads to."""
 
     cluster: str
-    peer: str  # the key of the istio-remote Gateway; empty for this cluster
-    route: Route
+    peer: str  # the key of the istio-remote Gateway, or OUR_CLUSTER
+    route: CallShare
 
 
 class Affected(Record, frozen=True):

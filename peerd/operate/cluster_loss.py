@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator, Sequence
 
-from peerd.model.routing import Effect, Reason, Route
+from peerd.model.routing import CallShare, Effect, Reason
 from peerd.operate.control_plane import running_replicas
 from peerd.operate.errors import refusals_of
 from peerd.operate.links import Side
 from peerd.operate.pages import NameRow, read_names
 
-_FAULTS = {reason for reason in Reason if Route(reason, last=True).effect is Effect.FAILING}
+_FAULTS = {reason for reason in Reason if CallShare(reason, last=True).effect is Effect.FAILING}
 _UNUSABLE = _FAULTS | {
     Reason.CLOSED,
     Reason.NO_GLOBAL_NAMES,

@@ -17,7 +17,7 @@ import structlog
 from aiohttp.http import HttpProcessingError
 
 from peerd.limits import GATEWAY_COUNTERS_BYTES, hit
-from peerd.model.changes import Change, FailedTunnelsChange
+from peerd.model.changes import Change, FailedTunnelsChange, GatewayReading
 from peerd.model.gateway_config import PROBE_STATISTICS, STATS_PATH, STATS_PORT
 from peerd.transport.address import join_address
 
@@ -79,7 +79,7 @@ class FailedTunnels:
         self._emit = emit
         self._pods: dict[str, _Pod] = {}
         self._suspects: dict[str, int] = {}  # the rounds that each host has left
-        self._told = FailedTunnelsChange(frozenset(), is_complete=False)
+        self._told = FailedTunnelsChange(frozenset(), GatewayReading.NO_PODS)
 
     def watch(self, addresses: Iterable[str]) -> None:
         """Receive the IP addresses of all gateway Pods."""
@@ -119,7 +119,10 @@ class FailedTunnels:
 
     def _tell(self) -> None:
         is_unread = any(pod.missed >= _MISSED_ROUNDS for pod in self._pods.values())
-        change = FailedTunnelsChange(frozenset(self._suspects), bool(self._pods) and not is_unread, is_unread)
+        reading = GatewayReading.INCOMPLETE if is_unread else GatewayReading.COMPLETE
+        change = FailedTunnelsChange(
+            frozenset(self._suspects), reading if self._pods else GatewayReading.NO_PODS
+        )
         if change != self._told:
             self._told = change
             self._emit([change])

@@ -7,7 +7,7 @@ from msgspec import DecodeError, json
 
 from peerd.model.federation import FederatedName
 from peerd.model.problems.exports import ReachProblem
-from peerd.model.routing import LOSSY, Effect, Reason, Route
+from peerd.model.routing import LOSSY, CallShare, Effect, Reason
 from peerd.model.service_details import DETAILS, ServiceDetails
 from peerd.model.troubles import Loss
 from peerd.publish.conditions import Condition
@@ -20,7 +20,7 @@ Status = Mapping[str, Condition]
 """peerd's own conditions of one object, by their types."""
 
 _OURS = ""  # stands for our own Pods under an ordinary name, which has no obstacles
-_AVOIDED = frozenset(reason for reason in Reason if Route(reason, 0).effect is Effect.MOVED)
+_AVOIDED = frozenset(reason for reason in Reason if CallShare(reason, 0).effect is Effect.MOVED)
 
 
 # -- Pods that come and go -------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ from peerd.derive.commit import Commit
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
-from peerd.model.routing import ClusterRoute, PathQuality, Reason, Route
+from peerd.model.routing import CallShare, ClusterRoute, PathQuality, Reason
 from peerd.observe.page import pages
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
@@ -130,7 +130,7 @@ async def test_each_reason_for_a_clusters_share_is_shown(browser, monkeypatch):
     async with Dashboard() as dashboard:
         served = dashboard.names.get(f"shop/{ORDINARY}")
         for reason in Reason:
-            route = ClusterRoute("west", str(WEST), Route(reason, 0, last=True))
+            route = ClusterRoute("west", str(WEST), CallShare(reason, 0, last=True))
             clusters = tuple(replace(cluster, reason=reason) for cluster in served.clusters)
             names = Names(replace(served, clusters=clusters, effect=route.route.effect))
             monkeypatch.setattr(dashboard.names, "get", names.get)

@@ -17,6 +17,7 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
 from peerd.model import keys
+from peerd.model.changes import GatewayReading
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import SUSPECTS_CAPABILITY, UNREAD_CAPABILITY, DataPlaneAddress, PeerInfo
 from peerd.model.keys import DRAINING_WEIGHT, SERVICE_TYPE
@@ -25,8 +26,11 @@ from peerd.model.kube.gateway import Gateway, entrance_classes
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.links import LinkProblem
 
-_CAPABILITIES = {True: (SUSPECTS_CAPABILITY,), False: (UNREAD_CAPABILITY,), None: ()}
-"""By whether all gateway Pods are read. None means that there is no such Pod."""
+_CAPABILITIES = {
+    GatewayReading.NO_PODS: (),
+    GatewayReading.COMPLETE: (SUSPECTS_CAPABILITY,),
+    GatewayReading.INCOMPLETE: (UNREAD_CAPABILITY,),
+}
 
 
 class OwnPeerInfo:
@@ -151,7 +155,7 @@ class OwnPeerInfo:
             addresses=tuple(address for gateway in gateways for address in self._addresses(ctx, gateway)),
             gateway_service_account="" if first is None else first.service_account,
             gateway_namespace="" if first is None else first.metadata.namespace,
-            capabilities=_CAPABILITIES[ctx.get(self._reads_gateways, ONLY)],
+            capabilities=_CAPABILITIES[ctx.get(self._reads_gateways, ONLY) or GatewayReading.NO_PODS],
             draining=ctx.get(self.draining, ONLY) or 0,
             sidecar_port=ctx.get(self.sidecar_port, ONLY) or 0,
             links=0 if links is None else _rounded_up(links.amount),

@@ -40,16 +40,16 @@ class PodSelectors:
         named = engine.filter("global names with a named target port", (self._scoped,), self._may_lack_ports)
         uneven = engine.derive("global names with Pods that lack a port", named, self._if_pods_lack_ports)
         namespaces = engine.distinct(
-            "namespaces of such names", (uneven,), lambda to: [to.info.object.namespace]
+            "namespaces with uneven Pods", (uneven,), lambda to: [to.info.object.namespace]
         )
         pods = engine.while_any(namespaces, given.inputs.pods)
         self._shapes = engine.index(
-            "shapes of their Pods",
+            "shapes of Pods by namespace",
             engine.distinct("shapes of Pods, ready or not", (pods,), _shape_and_readiness),
             lambda _key, state: [state[0].namespace],
             wanted=namespaces,
         )
-        self.table = engine.derive("selectors of their entries", uneven, self._selector)
+        self.table = engine.derive("selectors of entries with uneven Pods", uneven, self._selector)
         self.diagnostics = engine.derive_many("entries that select such Pods", self.table, self._check)
 
     def _may_lack_ports(self, scoped: ScopedService) -> bool:
@@ -64,10 +64,8 @@ class PodSelectors:
 
     def _selector(self, ctx: Context, _key: str, scoped: ScopedService) -> PodSelector:
         info = scoped.info
-        states, first = (
-            ctx.find(self._shapes, info.object.namespace),
-            self._kinds.ready.main_port(ctx, info.key),
-        )
+        states = ctx.find(self._shapes, info.object.namespace)
+        first = self._kinds.ready.main_port(ctx, info.key)
         ports = {
             shape: frozenset(port.service_port for port in pod_ports(info, shape.port_numbers()).ports)
             for shape, _ in states

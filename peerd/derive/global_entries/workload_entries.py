@@ -25,8 +25,8 @@ from peerd.model.hop import HopAddress
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record, shared
 
-# Only the service chooses the waypoint (decision D30), so a Namespace's label must not add a waypoint.
 _MOST_PORTS = 128  # that Istio's CRD allows in a WorkloadEntry
+# Only the service chooses the waypoint (decision D30), so a Namespace's label must not add a waypoint.
 _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 # An endpoint behind a gateway needs no address. But until istiod has resolved the gateway's host name, it
 # sends such endpoints to Envoys without the gateway's address. Envoy refuses all endpoints of a response if

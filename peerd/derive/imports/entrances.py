@@ -133,7 +133,7 @@ def find_entrances(
     silent = set(history.data.silent)
     # Mirrors leave only a dead address, because Envoys may be unable to dial the port of the new one.
     stays = is_fixed or (beside_istiod and not silent.issuperset(map(place_of, own)))
-    outdated = find_outdated(link, info, current, history, beside_istiod=stays)
+    outdated = find_outdated(link, info, current, history, keeps_addresses=stays)
     hosts = {host_port(host, 0)[0] for host in dialled}
     previous = tuple(place for place in history.previous if place[0] in hosts)
     record = GatewayRecord() if outdated is None else GatewayRecord(current, previous)

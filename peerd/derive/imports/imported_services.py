@@ -18,7 +18,7 @@ from peerd.derive.imports.foreign_accounts import ForeignAccounts
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.main_ports import MainPorts
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
-from peerd.derive.imports.waiting_imports import ImportKey, WaitingImports
+from peerd.derive.imports.waiting_imports import ImportKey, Lag, WaitingImports
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.incremental.steps import Deferring, Stepwise
 from peerd.derive.incremental.tables import Glance
@@ -224,7 +224,7 @@ class Imports:
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
         # With mirrors, a service learns the health of all its peers in one step, so its calls move only once.
         name = "sources as imports see them"
-        self.waiting = waiting = WaitingImports(self._is_behind, self._derive_again)
+        self.waiting = waiting = WaitingImports(self._lag_of, self._derive_again)
         self._sources: Collection[str, Source] = (
             Stepwise(
                 engine,
@@ -317,20 +317,20 @@ class Imports:
             return imported
         return self._import(Glance(self.table, key), key, service)
 
-    def _is_behind(self, key: ImportKey) -> bool | None:
-        """Return whether an import lacks its newest health or a return of its Pods; None if it lacks more."""
+    def _lag_of(self, key: ImportKey) -> Lag:
         old = self.table.values.get(key)
         if old is None or (new := self._newest(key, old)) is None:
-            return None
+            return Lag.MUST_NOT_WAIT
         if old == new:
-            return False
+            return Lag.NOTHING
         if Health.NO_ADDRESS in {old.origin.gateway_health, new.origin.gateway_health}:
-            return None
+            return Lag.MUST_NOT_WAIT
         service = (
             new.service if not new.is_direct and _only_returns(old.service, new.service) else old.service
         )
         origin = _as_fresh_as(new.origin, old.origin)
-        return new == msgspec.structs.replace(old, origin=origin, service=service) or None
+        lacks_no_more = new == msgspec.structs.replace(old, origin=origin, service=service)
+        return Lag.MAY_WAIT if lacks_no_more else Lag.MUST_NOT_WAIT
 
     def _derive_again(self, keys: Iterable[ImportKey]) -> None:
         self.table.dirty.update(dict.fromkeys(keys))

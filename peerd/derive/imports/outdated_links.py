@@ -37,12 +37,12 @@ def find_outdated(
     usable: Sequence[DataPlaneAddress],
     history: GatewayHistory,
     *,
-    beside_istiod: bool = False,
+    keeps_addresses: bool = False,
 ) -> OutdatedLink | None:
     """Return the outdated parts of a *link*, or None.
 
-    *usable* are the addresses of *info* that may be used here. With *beside_istiod*, no address is
-    replaced, because istiod keeps that of the Gateway.
+    *usable* are the addresses of *info* that may be used here. With *keeps_addresses*, no address is
+    replaced, because istiod uses that of the Gateway.
     """
     if not usable:
         return None
@@ -67,7 +67,7 @@ def find_outdated(
     used = link.data
     if not data:
         message += "; peerd still tries the old address until this is corrected"
-    elif beside_istiod:
+    elif keeps_addresses:
         message += "; istiod uses the old address until this is corrected"
     elif answering:
         message += "; peerd uses the new address until this is corrected"

@@ -6,6 +6,7 @@ meanwhile, it costs nothing.
 """
 
 from collections.abc import Callable, Collection, Iterable
+from enum import Enum, auto
 
 ImportKey = tuple[str, str]  # the link, and the service's `<namespace>/<name>`
 
@@ -13,17 +14,21 @@ Judge = Callable[[ImportKey], Collection[str] | None]
 """Returns None if an import's service cannot wait, and otherwise the links whose slowness holds it back."""
 
 
-class WaitingImports:
-    """Nothing waits until `start`.
+class Lag(Enum):
+    """What a derived import lacks of its newest state."""
 
-    *is_behind* returns whether an import lacks its newest state, or None if it lacks what must not wait.
-    *derive* marks imports dirty.
-    """
+    NOTHING = auto()
+    MAY_WAIT = auto()  # only a new health, or the return of its Pods
+    MUST_NOT_WAIT = auto()
+
+
+class WaitingImports:
+    """Nothing waits until `start`. *derive* marks imports dirty."""
 
     def __init__(
-        self, is_behind: Callable[[ImportKey], bool | None], derive: Callable[[Iterable[ImportKey]], None]
+        self, lag_of: Callable[[ImportKey], Lag], derive: Callable[[Iterable[ImportKey]], None]
     ) -> None:
-        self._is_behind, self._derive = is_behind, derive
+        self._lag_of, self._derive = lag_of, derive
         self._judge: Judge | None = None
         self.services: dict[str, Collection[str]] = {}
         """Those that wait, the longest first, each with these links."""
@@ -38,13 +43,13 @@ class WaitingImports:
         """Return the imports to derive now, after the state of *key* has changed. They are of one service."""
         if self._judge is None:
             return [key]
-        service, is_behind = key[1], self._is_behind(key)
+        service, lag = key[1], self._lag_of(key)
         imports = self._imports.setdefault(service, {})
-        if is_behind is False:
+        if lag is Lag.NOTHING:
             imports.pop(key, None)
         else:
             imports[key] = None
-        if is_behind is None or not imports:
+        if lag is Lag.MUST_NOT_WAIT or not imports:
             return self._remove(service)
         due = self._wait_or_remove(service, self._judge(key))
         self._hurried += bool(due)

@@ -84,7 +84,9 @@ class MirrorContents:
             missing_families=missing_families,
             subsets=subsets,
         )
-        mirrored_assignments = engine.derive_many("portions", assignments, mirrored_assignments_of)
+        mirrored_assignments = engine.derive_many(
+            "mirrored assignments", assignments, mirrored_assignments_of
+        )
         addressable = AddressablePods(engine, given, mirrored_assignments, same_network_pods)
         same_network = SameNetworkPods(engine, given, mirrored_assignments, addressable.table, subsets)
         identities = IdentityMirror(engine, assignments, networks.mirrors)
@@ -101,7 +103,10 @@ class MirrorContents:
         objects: tuple[Collection[MirrorKey, Any], ...] = (
             groups,
             engine.derive_many(
-                "objects of portions", mirrored_assignments, self._objects, joined=(self._spreads, subsets)
+                "objects of mirrored assignments",
+                mirrored_assignments,
+                self._objects,
+                joined=(self._spreads, subsets),
             ),
             *same_network.objects,
             identities.objects,

@@ -65,13 +65,17 @@ class MirrorSizes:
     ) -> None:
         self._called_by_envoys = called_by_envoys
         joined = (called_by_envoys,)
-        mirrored_assignments = engine.derive_many("wanted portions", wanted, self._by_peer, joined=joined)
+        mirrored_assignments = engine.derive_many(
+            "wanted mirrored assignments", wanted, self._by_peer, joined=joined
+        )
         sums = engine.aggregate("sums of sizes", (mirrored_assignments,), _sizes)
         groups = engine.derive("sizes", sums, lambda _ctx, group, total: (group, total))
         by_link = engine.index("sizes by link", groups, lambda group, _size: (group[0],))
         self._caps = engine.derive("caps of large mirrors", by_link, _caps)
         self._has_large = engine.distinct("whether any mirror is large", (self._caps,), lambda _: [ONLY])
-        self.assignments = engine.derive("deliveries that fit", wanted, self._within_limit, joined=joined)
+        self.assignments = engine.derive(
+            "load assignments that fit", wanted, self._within_limit, joined=joined
+        )
         self.diagnostics = engine.derive_many("large mirrors", self._caps, _report)
 
     def _by_peer(

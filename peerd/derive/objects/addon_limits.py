@@ -70,7 +70,7 @@ class AddonLimits:
             engine.derive_many("limits of mode addon", self._names.scoped, self._check),
             engine.derive_many("waypoints that an ingress may skip", labelled, self._check_ingress),
             engine.derive_many("dead addresses in use", given.gateways.remote, self._check_addresses),
-            engine.derive_many("limits of deliveries", assignments, _check_assignment),
+            engine.derive_many("limits of load assignments", assignments, _check_assignment),
         )
 
     def _check_ingress(self, ctx: Context, _key: str, service: Service) -> dict[str, Diagnostic]:
@@ -228,10 +228,8 @@ def _of_headless(info: ServiceInfo, imports: list[Import]) -> Iterator[Diagnosti
 
 def _failing_ports(assignment: LoadAssignment) -> frozenset[int]:
     """Return the ports whose calls go to a peer that lacks them, or that only idle clusters serve."""
-    name, called = (
-        assignment.name,
-        [to.facts for to in assignment.peers if to.cluster in assignment.fractions],
-    )
+    name = assignment.name
+    called = [to.facts for to in assignment.peers if to.cluster in assignment.fractions]
     chooses_by_port = name.is_ordinary and name.has_waypoint
     failing = frozenset[int]().union(*(to.failing_ports for to in called if not chooses_by_port))
     if not called or name.serves_locally:

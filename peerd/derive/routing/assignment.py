@@ -21,7 +21,7 @@ from peerd.model.address import Locality, Workload
 from peerd.model.federation import Capacity, count_healthy
 from peerd.model.mirror import MirrorService
 from peerd.model.record import Record
-from peerd.model.routing import USUAL, ClusterRoute, Reason, Route
+from peerd.model.routing import USUAL, CallShare, ClusterRoute, Reason
 
 MESH_LOCALITY_RULE = "the mesh's localityLbSetting"
 
@@ -160,8 +160,8 @@ class PeerServiceFacts(Record, frozen=True):
     """What one peer offers for the hostname."""
 
     imported: Import
-    route: Route  # by the rules of all modes (decision.py)
-    route_if_healthy: Route  # the route that it would have if all probes succeeded
+    route: CallShare  # by the rules of all modes (decision.py)
+    route_if_healthy: CallShare  # the route that it would have if all probes succeeded
     endpoints: tuple[Workload, ...]  # the ready ones that this route leaves. They list only this hostname
     sync_gap: Reason | None  # set while some or all istiods do not use the peer's mirror
     can_use_hop: bool  # the hop knows it, and only its health, a drain or steering could keep calls from it
@@ -235,7 +235,7 @@ class PeerAssignment(Record, frozen=True):
     facts: PeerServiceFacts
     link: str
     cluster: str
-    route: Route
+    route: CallShare
     is_direct: bool  # `pods` are on our network. Otherwise they stand for those behind the peer's gateway
     pods: tuple[Workload, ...]
     is_mirrored: bool  # the peer's mirror lists the Service
@@ -345,7 +345,7 @@ class LoadAssignment(Record, frozen=True):
         """Why Envoys call the peers' gateways directly although ztunnels use the hop, or else empty."""
         return max((peer.hop.bypass_reason for peer in self.peers), default="")
 
-    def route(self, link: str) -> Route:
+    def route(self, link: str) -> CallShare:
         """Return whether the peer behind *link* gets calls, and why. The empty link is this cluster."""
         return next((to.route for to in self.routes if to.peer == link), USUAL)
 

@@ -45,7 +45,7 @@ from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
 from peerd.model.problems.routing import SteeringProblem
-from peerd.model.routing import USUAL, WHOLE, Effect, Health, Reason, Route
+from peerd.model.routing import OUR_CLUSTER, USUAL, WHOLE, CallShare, Effect, Health, Reason
 from peerd.model.steering import Steering
 
 FINER = 100
@@ -160,7 +160,7 @@ class Routing:
         names_callers = (protection and protection.names_callers) or ctx.get(self._need_callers, service)
         return bool(backends or names_callers) and not any(each.leaves_ready_pods for each in objects)
 
-    def waypoint_routes(self, ctx: Context, service: str, key: str) -> dict[str, Route]:
+    def waypoint_routes(self, ctx: Context, service: str, key: str) -> dict[str, CallShare]:
         """Return each peer's route for the Service of a hostname's local waypoint, by link.
 
         In mode addon, only these peers can take the calls while the local waypoint is down.
@@ -179,14 +179,16 @@ class Routing:
         services = (each for each in ctx.find(self._hostnames.by_host, host) if each.source == SERVICE)
         return any(not self._exports.count_endpoints(ctx, each.key) for each in services)
 
-    def route(self, ctx: Context, imported: Import, key: str) -> Route:
+    def route(self, ctx: Context, imported: Import, key: str) -> CallShare:
         """Return a peer's share of the calls of the hostname *key* and the reason, with steering applied."""
         steered = ctx.get(self.plans, key)
         if steered is not None and imported.origin.peer in steered.routes:
             return steered.routes[imported.origin.peer].route
         return self.unsteered_route(ctx, imported, key)
 
-    def unsteered_route(self, ctx: Context, imported: Import, key: str, ranks: Ranks | None = None) -> Route:
+    def unsteered_route(
+        self, ctx: Context, imported: Import, key: str, ranks: Ranks | None = None
+    ) -> CallShare:
         """Return a peer's share of the calls of a hostname and the reason, as if there were no steering.
 
         *ranks* are for other callers than ztunnels.
@@ -203,23 +205,23 @@ class Routing:
         if ranks is self.ranks and imported.is_direct and self._ready_endpoints(ctx, imported):
             return route  # sidecars with HBONE, which are no capacity because other networks cannot call them
         # The share stays, because a Service may let ztunnel use Pods that are not ready.
-        return Route(Reason.NO_ENDPOINTS, route.share, route.scale)
+        return CallShare(Reason.NO_ENDPOINTS, route.share, route.scale)
 
-    def _route_by_health(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
+    def _route_by_health(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> CallShare:
         """Return a peer's route by closed names, trust, policies and health, before partial drains."""
         if imported.is_closed(key):
-            return Route(imported.service.why_closed(key.partition("/")[2]), 0)
+            return CallShare(imported.service.why_closed(key.partition("/")[2]), 0)
         rank, share = rank_of(imported), imported.origin.share
         refusal = ranks.refusal(imported)
         if rank is None or refusal:
             is_last = not self._serves_locally(ctx, imported, key) and not ranks.has(ctx, key)
-            return Route(refusal or Reason.NO_GATEWAY, 0, last=is_last)
+            return CallShare(refusal or Reason.NO_GATEWAY, 0, last=is_last)
         if refusal := self._refusal_by_waypoints(ctx, imported, key):
-            return Route(refusal, 0, last=not self._serves_locally(ctx, imported, key))
+            return CallShare(refusal, 0, last=not self._serves_locally(ctx, imported, key))
         stays = rank in PODS_TO_REPLACE and self._is_needed(ctx, imported, key, rank, ranks)
         rank = BEST if stays else rank
         if self._is_addon and rank == BEST and self._must_stand_by(ctx, imported, key):
-            return Route(Reason.STANDBY, 0)
+            return CallShare(Reason.STANDBY, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED and not (stays and imported.health.is_returning):
             reason = Reason.NETWORK_POLICY if rank == BLOCKED else fault_of(imported) or reason
@@ -229,7 +231,7 @@ class Routing:
         plan = ctx.get(self.ports.table, key) if may_differ else None
         if by_ports := self._route_by_ports(plan, imported.origin.peer, reason, has_better=has_better):
             return by_ports
-        route = Route(reason, last=rank != BEST)
+        route = CallShare(reason, last=rank != BEST)
         return USUAL if route == USUAL else route
 
     def _refusal_by_waypoints(self, ctx: Context, imported: Import, key: str) -> Reason | None:
@@ -249,16 +251,16 @@ class Routing:
 
     def _route_by_ports(
         self, plan: PortPlan | None, link: str, reason: Reason, *, has_better: bool
-    ) -> Route | None:
+    ) -> CallShare | None:
         """Return a peer's route if a healthier cluster or a missing port takes its calls, or None."""
         if has_better and (plan is None or link not in plan.needed):
-            return Route(reason, 0)
+            return CallShare(reason, 0)
         if plan is None:
             return None
         if not self._is_addon:
-            return Route(reason, last=True, only_ports=tuple(sorted(plan.needed[link])))
+            return CallShare(reason, last=True, only_ports=tuple(sorted(plan.needed[link])))
         if link in plan.replaced and not plan.spares_envoys:
-            return Route(Reason.STANDBY, 0, missing_ports=tuple(sorted(plan.lacking[link])))
+            return CallShare(Reason.STANDBY, 0, missing_ports=tuple(sorted(plan.lacking[link])))
         return None
 
     def _is_needed(self, ctx: Context, imported: Import, key: str, rank: int, ranks: Ranks) -> bool:
@@ -309,7 +311,7 @@ class Routing:
 
     def choose(
         self, ctx: Context, imported: Import, names: Sequence[ServicePorts], ranks: Ranks | None = None
-    ) -> tuple[Route, list[ServicePorts]]:
+    ) -> tuple[CallShare, list[ServicePorts]]:
         """Return those of *names* whose calls go to a peer, and the route that sets its endpoints' weight.
 
         A Workload has one weight for all its hostnames, so the first one decides. A collection that asks for
@@ -344,7 +346,9 @@ class Routing:
         """Return whether the local Pods can take the calls of the hostname *key* of an imported service."""
         return self.local_state(ctx, imported.service.resource_name, key) is Reason.SERVING
 
-    def _after_draining(self, ctx: Context, imported: Import, key: str, route: Route, ranks: Ranks) -> Route:
+    def _after_draining(
+        self, ctx: Context, imported: Import, key: str, route: CallShare, ranks: Ranks
+    ) -> CallShare:
         """Return a peer's *route* with the share that drains leave it, and a scale for whole weights."""
         rank = rank_of(imported) if route.last else BEST
         share, service = imported.origin.share or WHOLE, imported.service.resource_name
@@ -431,7 +435,7 @@ class Routing:
             if not policy.binds_us or steering == Steering():
                 return {}
             ports, ready = self._exports.served_ports(ctx, info), self._exports.count_endpoints(ctx, info.key)
-            candidates.insert(0, SteeringCandidate(self._cluster, "", ready, ports))
+            candidates.insert(0, SteeringCandidate(self._cluster, OUR_CLUSTER, ready, ports))
             if not steering.failover and self._mixed.stays_here_unless_steered(ctx, key):
                 steering = Steering((self._cluster,), steering.weights, steering.min_ready)
         if not candidates or (self._is_addon and changes_nothing(steering, candidates)):
@@ -496,7 +500,7 @@ class Routing:
         if not self._is_addon or not self._exports.has_uneven_pods(ctx, info):
             return False
         plan = ctx.get(self.ports.table, key)
-        return plan is not None and "" in plan.replaced
+        return plan is not None and OUR_CLUSTER in plan.replaced
 
     def _serving(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
         """Return the local service behind a hostname, if it could take the calls of some port."""
@@ -528,14 +532,14 @@ def with_ports(name: ServicePorts, ports: Container[int]) -> ServicePorts:
     return ServicePorts(name.service, tuple(port for port in name.ports if port.service_port in ports))
 
 
-def _to_routed_pods(imported: Import, key: str, route: Route) -> Route:
+def _to_routed_pods(imported: Import, key: str, route: CallShare) -> CallShare:
     """Correct the *route* of a peer that has no Pod of the service, but routes it to other Pods."""
     if imported.lacks_route(without_stand_in(key)) or (
         imported.is_last_resort and not (route.share or route.last)
     ):
-        return Route(Reason.NO_ENDPOINTS, 0)
+        return CallShare(Reason.NO_ENDPOINTS, 0)
     if imported.service.protection.routed_in_part and route.share and route.effect is Effect.NONE:
-        return Route(Reason.PARTLY_ROUTED, route.share, route.scale, last=True)
+        return CallShare(Reason.PARTLY_ROUTED, route.share, route.scale, last=True)
     return route
 
 

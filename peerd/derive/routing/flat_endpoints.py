@@ -33,7 +33,7 @@ from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import API_SERVER
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record, shared
-from peerd.model.routing import USUAL, WHOLE, Route
+from peerd.model.routing import USUAL, WHOLE, CallShare
 
 _NO_PORTS = frozenset[int]()
 _Calls = frozenset[tuple[str, int]]  # hostnames, each with a port
@@ -49,7 +49,7 @@ class _FlatService(Record, frozen=True):
     names: tuple[ServicePorts, ...]  # the local Services whose calls go to the endpoints now
     required: tuple[frozenset[int], ...]  # for each of the `names`, the ports that an endpoint must have
     thinned: tuple[tuple[int, ServicePorts], ...]  # the share of the endpoints that a drain leaves to these
-    route: Route
+    route: CallShare
     locality: Locality  # of the Gateway
     narrow: dict[str, tuple[str, str]] | None  # the keys of its narrow names, as `narrow_keys` returns them
 
@@ -83,7 +83,7 @@ class FlatEndpoints:
         )
         thinned = engine.filter("services that a drain thins out", (self._services,), _is_thinned)
         self._members = engine.index(
-            "endpoints of such services", given.inputs.imported_workloads, _imports_of, wanted=thinned
+            "endpoints of thinned services", given.inputs.imported_workloads, _imports_of, wanted=thinned
         )
         self._left_out = engine.derive_many("endpoints that a drain leaves out", thinned, self._thin_out)
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
@@ -136,7 +136,7 @@ class FlatEndpoints:
         )
 
     def _thinned(
-        self, ctx: Context, imported: Import, names: list[ServicePorts], route: Route
+        self, ctx: Context, imported: Import, names: list[ServicePorts], route: CallShare
     ) -> Iterator[tuple[int, ServicePorts]]:
         """Yield the names and ports that a partial drain takes Pods from, each with the share that stays."""
         if route.share < WHOLE and route.scale == 1:

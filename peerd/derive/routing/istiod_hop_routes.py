@@ -17,7 +17,7 @@ from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import weight_of
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute
-from peerd.model.routing import Reason, Route
+from peerd.model.routing import CallShare, Reason
 
 
 class IstiodHopRoutes:
@@ -89,7 +89,7 @@ class IstiodHopRoutes:
                 or not reaches_pods
             ):
                 continue
-            route = routes.get(to.origin.peer, Route(share=0))
+            route = routes.get(to.origin.peer, CallShare(share=0))
             if route.share or to.replaces_waypoint:
                 yield to, weight_of(to, route)
 

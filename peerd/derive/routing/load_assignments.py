@@ -95,7 +95,7 @@ class LoadAssignments:
             return self._assign(ctx, key, replace(name, local_weights=weights) if weights else name)
 
         joined = self._routes, local_weights, self._tables.routing.ports.table
-        return engine.derive("deliveries", self.facts, assign, joined=joined)
+        return engine.derive("load assignments", self.facts, assign, joined=joined)
 
     def _assign(self, ctx: Context, key: str, name: NameFacts) -> LoadAssignment:
         """Collect what each peer offers for a hostname, and return the endpoints and weights that result."""

@@ -14,7 +14,7 @@ from peerd.derive.routing.traffic_distribution import matching_levels
 from peerd.model.address import Locality
 from peerd.model.federation import count_healthy
 from peerd.model.record import shared
-from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Reason, Route
+from peerd.model.routing import OUR_CLUSTER, USUAL, WHOLE, CallShare, ClusterRoute, Reason
 
 _STANDBY_PART = 0.01  # a peer that stands by with a tiny weight gets less than this
 
@@ -34,7 +34,10 @@ def with_fractions(
     Proxies have endpoints of the *known* clusters, but may prefer nearer ones.
     """
     routes = []
-    for cluster, link in ((assignment.name.cluster, ""), *((to.cluster, to.link) for to in assignment.peers)):
+    for cluster, link in (
+        (assignment.name.cluster, OUR_CLUSTER),
+        *((to.cluster, to.link) for to in assignment.peers),
+    ):
         route = assignment.route(link)
         if cluster in fractions:
             reason = Reason.SERVING if route.reason in {Reason.FARTHER, Reason.SMALL_SHARE} else route.reason
@@ -45,9 +48,11 @@ def with_fractions(
                 part=fractions[cluster] if has_numbers else None,
             )
         elif cluster in assignment.fractions and cluster in known and route.reason is Reason.SERVING:
-            route = Route(Reason.FARTHER, route.share)
+            route = CallShare(Reason.FARTHER, route.share)
         elif cluster in assignment.fractions:
-            route = replace(route, part=0) if link else Route(Reason.STANDBY, part=0)  # we have lost no Pods
+            route = (
+                replace(route, part=0) if link else CallShare(Reason.STANDBY, part=0)
+            )  # we have lost no Pods
         routes += [ClusterRoute(cluster, link, route)] if route != USUAL else []
     return replace(assignment, fractions=fractions, routes=tuple(routes))
 
@@ -143,11 +148,13 @@ def _effective_routes(
     name: NameFacts, peers: list[PeerAssignment], fractions: Mapping[str, float]
 ) -> Iterator[ClusterRoute]:
     """Yield the route of each cluster, corrected by the *fractions* of calls that it really gets."""
-    own = name.plan.routes[""].route if name.plan and "" in name.plan.routes else USUAL
+    own = name.plan.routes[OUR_CLUSTER].route if name.plan and OUR_CLUSTER in name.plan.routes else USUAL
     if name.serves_locally:
         fraction = fractions.get(name.cluster)
         yield ClusterRoute(
-            name.cluster, "", _with_fraction(own, fraction) if fraction else Route(Reason.FARTHER)
+            name.cluster,
+            OUR_CLUSTER,
+            _with_fraction(own, fraction) if fraction else CallShare(Reason.FARTHER),
         )
     for peer in peers:
         route = peer.route
@@ -156,11 +163,11 @@ def _effective_routes(
         elif route.is_called:
             route = _route_without_calls(name, peer)
             if _is_out_of_scope(name, peer) and not _stays_in_cluster(name):
-                route = Route(Reason.NO_SCOPE_RULE, 0, last=not fractions)
+                route = CallShare(Reason.NO_SCOPE_RULE, 0, last=not fractions)
         yield ClusterRoute(peer.cluster, peer.link, route)
 
 
-def _with_fraction(route: Route, fraction: float) -> Route:
+def _with_fraction(route: CallShare, fraction: float) -> CallShare:
     """Return the route with its real *fraction* of the calls, if steering or a partial drain sets one.
 
     Other routes stay without a number, because it would change the status with each Pod.
@@ -170,21 +177,23 @@ def _with_fraction(route: Route, fraction: float) -> Route:
     return replace(route, share=route.share or WHOLE, part=fraction)
 
 
-def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
+def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> CallShare:
     """Return a route that says why a peer gets no calls, although the rules of all modes give it some."""
     if name.preference.stays_on_node and not name.serves_locally:
-        return Route(Reason.LEFT_OUT, 0)
+        return CallShare(Reason.LEFT_OUT, 0)
     if name.istiod_has_flags and (peer.has_lower_priority or _stays_in_cluster(name)):
-        return Route(Reason.FARTHER, peer.route.share)
+        return CallShare(Reason.FARTHER, peer.route.share)
     if not (ports := peer.ztunnel).has_all_ports:
-        return Route(Reason.STANDBY, 0, missing_ports=ports.missing_ports, closed_ports=ports.closed_ports)
+        return CallShare(
+            Reason.STANDBY, 0, missing_ports=ports.missing_ports, closed_ports=ports.closed_ports
+        )
     if _effective_weight(name, peer):
         is_taken = peer.facts.sync_gap is not Reason.NOT_TAKEN  # otherwise the next rule gives the reason
-        return Route(Reason.FARTHER, peer.route.share) if is_taken else peer.route
+        return CallShare(Reason.FARTHER, peer.route.share) if is_taken else peer.route
     is_rounded_away = peer.has_room and peer.pods and not peer.weight and name.local_endpoints
     if is_rounded_away and peer.route.reason is Reason.DRAINED:
-        return Route(Reason.DRAINED, 0, part=0)
-    return Route(Reason.SMALL_SHARE if is_rounded_away and peer.route.part else Reason.LEFT_OUT, 0)
+        return CallShare(Reason.DRAINED, 0, part=0)
+    return CallShare(Reason.SMALL_SHARE if is_rounded_away and peer.route.part else Reason.LEFT_OUT, 0)
 
 
 def _mark_unsynced_mirrors(
@@ -200,7 +209,7 @@ def _mark_unsynced_mirrors(
         route, gap = to.route, gaps.get(to.peer)
         if gap is Reason.NOT_TAKEN and route.is_called:
             is_last = all(gaps.get(other.peer) is gap for other in routes if other.route.is_called)
-            route = Route(gap, 0, last=is_last)
+            route = CallShare(gap, 0, last=is_last)
         elif gap is not None and route.is_called and not route.last:
             route = replace(route, reason=gap)
         if name.override_routes or route.reason is not Reason.SERVING or route.part is not None:

@@ -38,7 +38,7 @@ from peerd.model.hop import HOP_PORT, HopAddress
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import shared
-from peerd.model.routing import USUAL, WHOLE, Route
+from peerd.model.routing import USUAL, WHOLE, CallShare
 
 
 def split(capacity: int, gateways: int, before: int = 0) -> tuple[int, ...]:
@@ -52,7 +52,7 @@ def split(capacity: int, gateways: int, before: int = 0) -> tuple[int, ...]:
 
 
 def weighted_localities(
-    capacities: tuple[Capacity, ...], route: Route
+    capacities: tuple[Capacity, ...], route: CallShare
 ) -> Iterator[tuple[Capacity, int, int]]:
     """Yield each locality of a peer, its weight under *route*, and the sum of the weights before it.
 
@@ -89,7 +89,7 @@ def remote_workloads(
     services: tuple[ServicePorts, ...],
     *,
     own_network: str,
-    route: Route = USUAL,
+    route: CallShare = USUAL,
     hop: NamespacedHostname | None = None,
     port_set: PortSet | None = None,
     tag: str = "",
@@ -246,7 +246,7 @@ class RemoteEndpoints:
         return [ServicePorts(to.service, remote_ports(imported.service.ports, to.ports)) for to in names]
 
     def _behind_gateways(
-        self, ctx: Context, imported: Import, route: Route, names: list[ServicePorts]
+        self, ctx: Context, imported: Import, route: CallShare, names: list[ServicePorts]
     ) -> dict[str, Workload]:
         """Look up the gateways into an import's networks, and return its Workloads behind them, by uid."""
         own, link = self._mesh.of(ctx).network, imported.origin.peer

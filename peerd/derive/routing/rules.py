@@ -7,7 +7,7 @@ docs/internals/architecture.md lists the rules in their order.
 Each step takes the peers' assignments and returns them with some fields changed.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from math import ceil
 
 from msgspec.structs import replace
@@ -44,7 +44,7 @@ from peerd.model.federation import count_healthy
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.mirror import weight_divisor
 from peerd.model.record import shared
-from peerd.model.routing import WHOLE, ClusterRoute, Reason, Route
+from peerd.model.routing import WHOLE, CallShare, ClusterRoute, Reason
 
 _BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
 _NEAREST = 10_000  # the weight in an entry of each Pod of the nearest peers
@@ -76,13 +76,15 @@ def assign_load(
     return with_real_shares(name, peers)
 
 
-def assign_locally(name: NameFacts, peers: Sequence[tuple[str, str, Route]]) -> LoadAssignment:
+def assign_locally(name: NameFacts, peers: Sequence[tuple[str, str, CallShare]]) -> LoadAssignment:
     """Return the assignment of a hostname whose calls all go to the local Pods.
 
     *peers* has each peer's cluster, link and route. Those that could get calls are marked as standbys.
     """
     routes = (
-        shared(ClusterRoute(cluster, link, Route(Reason.FARTHER, route.share) if route.is_called else route))
+        shared(
+            ClusterRoute(cluster, link, CallShare(Reason.FARTHER, route.share) if route.is_called else route)
+        )
         for cluster, link, route in peers
     )
     return LoadAssignment(name, (), {name.cluster: 1}, tuple(routes))
@@ -227,26 +229,12 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
 
     With outlier detection, standby clusters keep the weight 1, so that Envoy can fail over to them.
     """
-    local_pods, total, plan = (
-        count_healthy(name.local_endpoints),
-        sum(peer.weight for peer in peers),
-        name.plan,
-    )
+    local_pods, plan = count_healthy(name.local_endpoints), name.plan
+    total = sum(peer.weight for peer in peers)
     may_eject = bool(total or local_pods) and any(rule.leaves_ready_pods for rule in name.attached_rules)
     # Beside local Pods, a standby would take a Pod's share wherever Envoys do not put it last.
     is_unnoticed = name.puts_gateways_last if local_pods else bool(total) and name.detects_outliers
-    waiting = (
-        plan.standbys if plan else {peer.link for peer in peers if peer.has_lower_priority and peer.pods}
-    )
-    standbys = set(
-        waiting if may_eject or (is_unnoticed and (name.attached_rules or name.has_default_outliers)) else ()
-    )
-    rules = name.traffic_rules or name.attached_rules
-    if local_pods and not (plan or is_unnoticed or any(to.detects_outliers or to.areas for to in rules)):
-        standbys = set()  # a locality setting alone ejects no Pod
-    if plan and (plan.after_local or not total) and is_unnoticed and name.serves_locally:
-        waiting = plan.after_local or {to.link for to in peers if to.is_rounded_away}
-        standbys = {to.link for to in peers if to.link in waiting and not (to.is_direct or to.weight)}
+    standbys = _standbys_in_envoys(name, peers, may_eject=may_eject, is_unnoticed=is_unnoticed)
     factor = max(1, _BEFORE_STANDBYS // total) if standbys and not local_pods else 1
     in_use = (
         peer for peer in peers if peer.envoy.sidecar_pods and (may_eject or not peer.has_lower_priority)
@@ -271,6 +259,28 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
         )
         for peer in peers
     ]
+
+
+def _standbys_in_envoys(
+    name: NameFacts, peers: Sequence[PeerAssignment], *, may_eject: bool, is_unnoticed: bool
+) -> Collection[str]:
+    """Return the links that stay in Envoys without calls, for the time when the called Pods are ejected.
+
+    With *may_eject*, a rule can make Envoys leave ready Pods. With *is_unnoticed*, a standby takes no call.
+    """
+    plan, rules = name.plan, name.traffic_rules or name.attached_rules
+    only_we_are_called = plan and (plan.after_local or not any(peer.weight for peer in peers))
+    if plan and only_we_are_called and is_unnoticed and name.serves_locally:
+        waiting = plan.after_local or {to.link for to in peers if to.is_rounded_away}
+        return {to.link for to in peers if to.link in waiting and not (to.is_direct or to.weight)}
+    if not (may_eject or (is_unnoticed and (name.attached_rules or name.has_default_outliers))):
+        return ()
+    if plan:
+        return plan.standbys
+    ejects = is_unnoticed or any(rule.detects_outliers or rule.areas for rule in rules)
+    if count_healthy(name.local_endpoints) and not ejects:
+        return ()  # a locality setting alone ejects no Pod
+    return {peer.link for peer in peers if peer.has_lower_priority and peer.pods}
 
 
 def _shrink_standby_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
@@ -332,7 +342,7 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
     total = ALL_PEERS if plan else pods * (_NEAREST if lower_priority else 1)
     divisor = weight_divisor(total) if name.may_spread else 1
 
-    def entry_weight(peer: PeerAssignment, route: Route) -> int:
+    def entry_weight(peer: PeerAssignment, route: CallShare) -> int:
         """Return the weight of a peer's WorkloadEntry if the peer has this *route*."""
         if peer.hop.balances:
             return 1

@@ -12,7 +12,7 @@ from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import is_stand_in
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.model.federation import count_healthy
-from peerd.model.routing import USUAL, WHOLE, Affected, ClusterRoute, Effect, Health, Reason, Route
+from peerd.model.routing import USUAL, WHOLE, Affected, CallShare, ClusterRoute, Effect, Health, Reason
 
 RoutesByName = Collection[str, tuple[ClusterRoute, ...]]
 _Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and the link
@@ -24,7 +24,10 @@ def override_routes(engine: Engine, names: GlobalServices, stand_ins: RoutesByNa
     def closed(ctx: Context, key: str, _closed: object) -> tuple[ClusterRoute, ...] | None:
         """Return the route CLOSED for each cluster that defines a closed hostname."""
         definitions = ctx.find(names.definitions, key)
-        return tuple(ClusterRoute(to.cluster, to.peer, Route(Reason.CLOSED, 0)) for to in definitions) or None
+        return (
+            tuple(ClusterRoute(to.cluster, to.peer, CallShare(Reason.CLOSED, 0)) for to in definitions)
+            or None
+        )
 
     of_closed = engine.derive("routes of closed names", names.closed.names, closed)
     return engine.union("overruled routes", of_closed, stand_ins)

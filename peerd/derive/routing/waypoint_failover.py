@@ -14,7 +14,7 @@ from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import stand_in_key
 from peerd.model.address import GatewayAddress, NamespacedHostname, Port, Service, ServicePorts
 from peerd.model.federation import count_healthy
-from peerd.model.routing import ClusterRoute, Reason, Route
+from peerd.model.routing import OUR_CLUSTER, CallShare, ClusterRoute, Reason
 
 _PORTS = (Port(HBONE_PORT, HBONE_PORT),)
 
@@ -94,18 +94,18 @@ class StandIns:
         routes = []
         for imported in self._global_services.imports_of(ctx, key):
             link = imported.origin.peer
-            route = of_waypoint.get(link, Route(Reason.NO_WAYPOINT, 0))
+            route = of_waypoint.get(link, CallShare(Reason.NO_WAYPOINT, 0))
             if imported.is_closed(key):
-                route = Route(imported.service.why_closed(key.partition("/")[2]), 0)
+                route = CallShare(imported.service.why_closed(key.partition("/")[2]), 0)
             elif not imported.pairing.in_place_of_ours:
-                route = Route(Reason.OTHER_POLICIES, 0)
+                route = CallShare(Reason.OTHER_POLICIES, 0)
             elif stand_in is not None and imported.service.waypoint:
                 route = self._routing.route(ctx, imported, stand_in.service)
             elif not route.is_called:
-                route = Route(route.reason, 0)
+                route = CallShare(route.reason, 0)
             elif not count_healthy(imported.service.capacity) and link not in calling_back:
-                route = Route(Reason.NO_ENDPOINTS, 0)
+                route = CallShare(Reason.NO_ENDPOINTS, 0)
             routes.append(ClusterRoute(imported.origin.cluster, link, route))
         is_last = stand_in is None and not any(to.route.is_called for to in routes)
-        own = Route(self._routing.local_state(ctx, service, key), 0, last=is_last)
-        return ClusterRoute(self._cluster, "", own), *routes
+        own = CallShare(self._routing.local_state(ctx, service, key), 0, last=is_last)
+        return ClusterRoute(self._cluster, OUR_CLUSTER, own), *routes

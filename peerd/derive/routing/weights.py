@@ -26,7 +26,7 @@ from peerd.model.address import (
     WorkloadStatus,
 )
 from peerd.model.federation import count_healthy
-from peerd.model.routing import Route
+from peerd.model.routing import CallShare
 from peerd.model.steering import copy_uid
 
 # The weight of all peers of a steered name in an Envoy. istiod multiplies it, and Envoy allows 32 bits.
@@ -144,7 +144,7 @@ def _only(workload: Workload, key: str, ports: frozenset[int]) -> Workload:
     return msgspec.structs.replace(workload, uid=f"{workload.uid}:{min(ports)}", services=(entry,))
 
 
-def weight_of(imported: Import, route: Route) -> int:
+def weight_of(imported: Import, route: CallShare) -> int:
     """Return a peer's weight in an Envoy: by its steered fraction, or else by its ready endpoints."""
     if route.part is None:
         return route.weight(count_healthy(imported.service.capacity))

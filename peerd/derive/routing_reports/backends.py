@@ -20,7 +20,7 @@ from peerd.model.federation import BackendStatus, RouteStatus
 from peerd.model.printable import some
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record
-from peerd.model.routing import Effect, Reason, Route
+from peerd.model.routing import CallShare, Effect, Reason
 
 _HERE = "this cluster"
 
@@ -151,7 +151,7 @@ class Backends:
         subsets = dict(subset for rule in rules for subset in rule.subsets) | {"": Area()}
         return assignment if assignment and assignment.peers else None, subsets.get(backend.subset)
 
-    def _unusable_peers(self, ctx: Context, backend: Backend) -> dict[str, Route] | None:
+    def _unusable_peers(self, ctx: Context, backend: Backend) -> dict[str, CallShare] | None:
         """Return None if Envoys have a working endpoint for a backend, or else the peers that they lack.
 
         These have matching Pods that Envoys do not get. Each comes with the route that says why.
@@ -175,7 +175,7 @@ class Backends:
             ):
                 return None
             if any(area.has(place, *where) for place in localities_of(peer.facts.imported)):
-                lost[peer.cluster] = Route(Reason.LEFT_OUT) if route.reason is Reason.SERVING else route
+                lost[peer.cluster] = CallShare(Reason.LEFT_OUT) if route.reason is Reason.SERVING else route
         return lost
 
     def _check(self, ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
@@ -243,6 +243,6 @@ def _routes_and_backends(
     return [(route, to) for route, to in ends if route in name.attached_rules + own or to.host == host]
 
 
-def _describe(lost: dict[str, Route]) -> str:
+def _describe(lost: dict[str, CallShare]) -> str:
     """Return words that say for each cluster why it gets no calls, such as "west is drained"."""
     return some_of(f"{cluster} {route.reason.text}" for cluster, route in lost.items())

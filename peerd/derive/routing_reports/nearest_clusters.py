@@ -22,7 +22,7 @@ from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service, Workload, WorkloadStatus
 from peerd.model.federation import PortSet
 from peerd.model.record import Record
-from peerd.model.routing import USUAL, ClusterRoute, Reason, Route
+from peerd.model.routing import OUR_CLUSTER, USUAL, CallShare, ClusterRoute, Reason
 
 _Place = tuple[bool, Locality]  # whether it is on our network, and where
 _NO_PREFERENCE = LoadBalancing()
@@ -65,7 +65,7 @@ class NearestClusters:
         self._own = engine.memo("places of our endpoints", self._own_offer)
         # A partial drain leaves out some endpoints on our network, so only the Workloads tell what remains.
         self._drained = engine.aggregate(
-            "partly drained names", (tables.routing.ranks.reduced,), lambda place, _total: [(place[0], 1)]
+            "partly drained names", (tables.routing.ranks.reduced,), _hostname_of_sum
         )
         self._remaining = engine.index(
             "endpoints of partly drained names", flat, _hostnames_if_ready, wanted=self._drained
@@ -108,7 +108,7 @@ class NearestClusters:
             return {}
         idle = {link for link, to in routes.items() if not to.route.is_called}
         name = f"{definitions[0].namespace}/{definitions[0].name}"
-        own = None if "" in idle else ctx.ask(self._own, (name, key))
+        own = None if OUR_CLUSTER in idle else ctx.ask(self._own, (name, key))
         scopes = _balancing(service).routing_preference
         all_are_far = scopes[:1] == (Scope.NETWORK,) and ctx.get(self._on_our_network, name) is None
         # Most names take one of the next two ways, which read no import.
@@ -118,7 +118,7 @@ class NearestClusters:
         if mode is Mode.STRICT or (all_are_far and own and _serves_all(own, service)):
             offers, nearest = {}, set[str]()
         else:
-            offers = dict(self._offers(ctx, (name, key), peers, routes)) | ({"": own} if own else {})
+            offers = dict(self._offers(ctx, name, key, peers, routes)) | ({OUR_CLUSTER: own} if own else {})
             nearest = _nearest(offers, service, ctx.find(self._callers, ONLY) or (Locality(),))
         marked = {}
         for link in peers.keys() - nearest:
@@ -128,28 +128,29 @@ class NearestClusters:
         return marked
 
     def _offers(
-        self, ctx: Context, place: tuple[str, str], links: Iterable[str], routes: dict[str, ClusterRoute]
+        self, ctx: Context, service: str, key: str, links: Iterable[str], routes: dict[str, ClusterRoute]
     ) -> Iterator[tuple[str, _Offer]]:
-        """Yield the endpoints of each link for a pair of service and hostname."""
+        """Yield the endpoints of each link for a *service* and the *key* of its hostname."""
         remaining: dict[str, set[tuple[_Place, frozenset[int]]]] = {}
         for pod in ctx.same(self._remaining) or ():
-            ports = (port.service_port for to in pod.services if to.service == place[1] for port in to.ports)
+            ports = (port.service_port for to in pod.services if to.service == key for port in to.ports)
             at = True, pod.locality or Locality()
             remaining.setdefault(pod.cluster_id, set()).add((at, frozenset(ports)))
         for link in links:
-            if to := ctx.get(self._imports, (link, place[0])):
+            if to := ctx.get(self._imports, (link, service)):
                 offer = _offer(to)
                 if to.is_direct and ctx.same(self._drained) is not None:
                     offer = _Offer(frozenset(remaining.get(to.origin.cluster, ())))
                 only_ports = routes[link].route.only_ports if link in routes else ()
                 yield link, offer.only(only_ports) if only_ports else offer
 
-    def _own_offer(self, ctx: Context, place: tuple[str, str]) -> _Offer | None:
+    def _own_offer(self, ctx: Context, names: tuple[str, str]) -> _Offer | None:
         """Return our endpoints for a pair of service and hostname, or None if we have none."""
-        if self._tables.routing.local_state(ctx, *place) is not Reason.SERVING:
+        service, key = names
+        if self._tables.routing.local_state(ctx, service, key) is not Reason.SERVING:
             return None
-        scoped = ctx.get(self._names.scoped, place[0])
-        info = ctx.get(self._given.hostnames.table, place[1]) or (None if scoped is None else scoped.info)
+        scoped = ctx.get(self._names.scoped, service)
+        info = ctx.get(self._given.hostnames.table, key) or (None if scoped is None else scoped.info)
         if info is None:
             return None
         network = self._given.mesh.of(ctx).network
@@ -227,6 +228,10 @@ def _balancing(service: Service) -> LoadBalancing:
     return service.load_balancing or _NO_PREFERENCE
 
 
+def _hostname_of_sum(hostname_and_rank: tuple[str, int], _total: object) -> list[tuple[str, int]]:
+    return [(hostname_and_rank[0], 1)]
+
+
 def _hostnames_if_ready(_uid: str, pod: Workload) -> list[str]:
     return [entry.service for entry in pod.services] if pod.status is WorkloadStatus.HEALTHY else []
 
@@ -235,5 +240,5 @@ def _hostnames_if_ready(_uid: str, pod: Workload) -> list[str]:
 def _without_calls(cluster: str, link: str, share: int) -> ClusterRoute:
     """Return the route of a peer that is too far away, or that a drain has left no *share*."""
     return ClusterRoute(
-        cluster, link, Route(Reason.FARTHER, share) if share else Route(Reason.DRAINED, 0, part=0)
+        cluster, link, CallShare(Reason.FARTHER, share) if share else CallShare(Reason.DRAINED, 0, part=0)
     )

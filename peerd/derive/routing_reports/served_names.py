@@ -21,7 +21,7 @@ from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import Locality, Service
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
 from peerd.model.gateway_config import PAST_WAYPOINT
-from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Effect, Reason, Route, effect_of
+from peerd.model.routing import USUAL, WHOLE, CallShare, ClusterRoute, Effect, Reason, effect_of
 from peerd.model.troubles import CallState, Trouble
 
 _OF_STEERING = frozenset({Reason.STANDBY, Reason.NO_WEIGHT, Reason.FEW_READY})
@@ -185,32 +185,26 @@ class ServedNames:
         )
 
     def _waiting_routes(
-        self, definitions: Sequence[Definition], routes: Mapping[str, Route]
-    ) -> Iterator[tuple[str, Route]]:
+        self, definitions: Sequence[Definition], routes: Mapping[str, CallShare]
+    ) -> Iterator[tuple[str, CallShare]]:
         """Yield each link whose import waits for its turn, with its present share and its newest health."""
         for to in definitions:
-            imported, route = (
-                self._imports.get((to.peer, f"{to.namespace}/{to.name}")),
-                routes.get(to.peer, USUAL),
-            )
+            imported = self._imports.get((to.peer, f"{to.namespace}/{to.name}"))
             if imported is None or (newest := self._newest(imported)) == imported:
                 continue
-            reason = fault_of(newest)
-            if route.reason in {fault_of(imported), Reason.NO_ENDPOINTS} and count_healthy(
-                newest.service.capacity
-            ):
+            route, reason = routes.get(to.peer, USUAL), fault_of(newest)
+            has_pods = count_healthy(newest.service.capacity) > 0
+            if has_pods and route.reason in {fault_of(imported), Reason.NO_ENDPOINTS}:
                 usual = Reason.SERVING if newest.origin.share == WHOLE else Reason.DRAINED
                 is_back = reason in {None, Reason.RECOVERING}
                 reason = (usual if route.is_called else Reason.RECOVERING) if is_back else reason
             elif route.reason not in _OF_HEALTHY_PEERS or newest.health.is_returning:
                 continue
             if reason:
-                yield (
-                    to.peer,
-                    msgspec.structs.replace(route, reason=reason, share=route.share * route.is_called),
-                )
+                share = route.share if route.is_called else 0
+                yield to.peer, msgspec.structs.replace(route, reason=reason, share=share)
 
-    def _stages(self, key: str) -> dict[str, tuple[Route, ...]]:
+    def _stages(self, key: str) -> dict[str, tuple[CallShare, ...]]:
         """Return by link the routes that a name's clusters had before the last rule, in their order."""
         if assignment := self._assignments.get(key):
             return {peer.link: (peer.facts.route, peer.route) for peer in assignment.peers}
@@ -236,7 +230,7 @@ class ServedNames:
 
 
 def _with_route(
-    cluster: ServingCluster, routes: Sequence[Route], fractions: Mapping[str, float], *, is_steered: bool
+    cluster: ServingCluster, routes: Sequence[CallShare], fractions: Mapping[str, float], *, is_steered: bool
 ) -> ServingCluster:
     """Return the cluster with the reason of the last of its *routes*, and its percentage of the calls."""
     route, rules = routes[-1], [each.reason.value for each in routes]

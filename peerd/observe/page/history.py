@@ -11,7 +11,7 @@ from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
-from peerd.model.routing import USUAL, ClusterRoute, Effect, Reason, Route
+from peerd.model.routing import USUAL, CallShare, ClusterRoute, Effect, Reason
 from peerd.observe.page import verdicts
 from peerd.observe.page.verdicts import Paths, Verdict
 from peerd.peering.core.session import PeerState
@@ -98,7 +98,7 @@ class History:
             first = tuple(sorted(names)[: CHANGE_NAMES.value])
             _add(self._of_names, Change(self._clock.time(), cluster, link, (verdict,), first, len(names)))
 
-    def _of_change(self, name: str, old: Route, new: Route) -> Verdict | None:
+    def _of_change(self, name: str, old: CallShare, new: CallShare) -> Verdict | None:
         """Judge the change of one cluster's route. Only a change that moves or fails calls is a warning."""
         if (old.text, old.effect, old.is_called) == (new.text, new.effect, new.is_called):
             return None

@@ -8,7 +8,7 @@ import pytest
 
 from peerd.app.pipeline import Pipeline
 from peerd.derive.commit import Commit
-from peerd.derive.imports.waiting_imports import WaitingImports
+from peerd.derive.imports.waiting_imports import Lag, WaitingImports
 from peerd.model.address import Workload
 from peerd.model.changes import AllocationChange, ObjectChange
 from peerd.model.federation import Allocation
@@ -37,7 +37,7 @@ class World:
         self.begun = asyncio.Event()
         self._left = 0
         self._hosts = ()
-        self.waiting = WaitingImports(lambda _key: False, print)
+        self.waiting = WaitingImports(lambda _key: Lag.NOTHING, print)
 
     def apply(self, changes):
         self._hosts = tuple(change.host for change in changes if isinstance(change, AllocationChange))

@@ -29,7 +29,7 @@ def behind_ingress(*more, default=OUTLIERS):
 @pytest.mark.parametrize(
     ("default", "peers"), [(OUTLIERS, {"west", "north"}), ({"connectionPool": {}}, {"west"})]
 )
-def test_a_gateway_that_ejects_a_peer_by_the_meshs_default_has_the_next_one(default, peers):
+def test_default_outlier_detection_gives_the_standby_a_weight(default, peers):
     weights = behind_ingress(default=default).of_envoys()
     assert weights.keys() == peers
     assert weights["north"] * 500 < weights["west"]

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from peerd.model.changes import FailedTunnelsChange
+from peerd.model.changes import FailedTunnelsChange, GatewayReading
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress, ProbedLink
@@ -69,16 +69,16 @@ def test_istiod_gets_no_entries_of_a_failing_service(mode):
 def test_a_failed_tunnel_makes_one_service_suspect_and_moves_no_call(host):
     mesh = Mesh(objects=two_services)
     before = probed(mesh)
-    change(mesh, "west", FailedTunnelsChange(frozenset({host}), is_complete=True))
+    change(mesh, "west", FailedTunnelsChange(frozenset({host}), GatewayReading.COMPLETE))
     assert [name for name, target in probed(mesh).items() if target.is_suspect] == ["shop/reviews"]
     assert (mesh.east.probed_links, mesh.shares()) == ({WEST: ProbedLink(names_suspects=True)}, HALVES)
-    change(mesh, "west", FailedTunnelsChange(frozenset(), is_complete=False))
+    change(mesh, "west", FailedTunnelsChange(frozenset(), GatewayReading.NO_PODS))
     assert (mesh.east.probed_links, probed(mesh)) == ({}, before)
 
 
 def test_a_peer_that_cannot_read_a_gateway_says_so():
     mesh = Mesh(objects=two_services)
-    change(mesh, "west", FailedTunnelsChange(frozenset(), is_complete=False, is_unread=True))
+    change(mesh, "west", FailedTunnelsChange(frozenset(), GatewayReading.INCOMPLETE))
     assert mesh.east.probed_links == {WEST: ProbedLink(is_unread=True)}
 
 

@@ -8,7 +8,7 @@ import pytest
 from peerd import limits
 from peerd.derive.commit import Commit
 from peerd.model.mode import RunMode
-from peerd.model.routing import ClusterRoute, Reason, Route
+from peerd.model.routing import CallShare, ClusterRoute, Reason
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
 from peerd.observe.page.verdicts import Paths
@@ -167,7 +167,7 @@ async def test_a_fault_and_its_end_are_listed_with_their_times():
     rig.peer(Path.PROBING, PeerState.SYNCING)
     for path, route in (
         (Path.REACHED, None),
-        (Path.UNREACHABLE, Route(Reason.UNREACHABLE, 0)),
+        (Path.UNREACHABLE, CallShare(Reason.UNREACHABLE, 0)),
         (Path.REACHED, None),
     ):
         rig.now += 10
@@ -187,7 +187,7 @@ async def test_a_fault_and_its_end_are_listed_with_their_times():
 @pytest.mark.parametrize("reason", Reason)
 async def test_every_reason_of_the_routing_decision_is_told(reason):
     rig = Rig()
-    rig.route([NAME], Route(reason, 0))
+    rig.route([NAME], CallShare(reason, 0))
     assert reason.text in items(await rig.show({}), "changes")[0]
 
 
@@ -204,8 +204,8 @@ def test_the_list_is_limited_and_busy_names_do_not_push_out_a_peer():
     rig = Rig()
     rig.peer(Path.UNREACHABLE)
     for number in range(limits.CHANGES.value + 5):
-        rig.route([f"shop/n{number}"], Route(Reason.NO_ENDPOINTS))
-    rig.route([f"shop/m{number}" for number in range(500)], Route(Reason.UNREACHABLE, 0))
+        rig.route([f"shop/n{number}"], CallShare(Reason.NO_ENDPOINTS))
+    rig.route([f"shop/m{number}" for number in range(500)], CallShare(Reason.UNREACHABLE, 0))
     changes = rig.history.changes()
     assert len(changes) == limits.CHANGES.value + 1
     assert (len(changes[0].names), changes[0].count) == (limits.CHANGE_NAMES.value, 500)

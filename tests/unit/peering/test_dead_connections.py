@@ -9,7 +9,7 @@ from peerd.app.dead_connections import TimedDeadConnections
 from peerd.derive.commit import Commit
 from peerd.limits import CONNECTION_RENEWALS
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.routing import OWN_GATEWAY, ClusterRoute, Reason, Renewed, ReplicaState, Route
+from peerd.model.routing import OWN_GATEWAY, CallShare, ClusterRoute, Reason, Renewed, ReplicaState
 from peerd.model.work_budget import WorkBudget
 
 READY, BUSY, STOPPING = ReplicaState
@@ -163,7 +163,9 @@ def test_one_peers_silences_use_up_only_its_own_limit():
 @pytest.mark.parametrize(("share", "renewed"), [(0, {("reviews", "north")}), (1, set())])
 def test_connections_through_the_hop_are_renewed_when_all_replicas_have_left_a_lossy_peer(share, renewed):
     rig = Rig({("reviews", "north"): OWN_GATEWAY, CART: OWN_GATEWAY, ("reviews", "south"): "south"})
-    rig.commit(routes={("reviews", str(WEST)): ClusterRoute("west", str(WEST), Route(Reason.LOSSY, share))})
+    rig.commit(
+        routes={("reviews", str(WEST)): ClusterRoute("west", str(WEST), CallShare(Reason.LOSSY, share))}
+    )
     rig.wait(5)
     assert not rig.steps
     assert rig.renewed_within(15) == renewed

@@ -183,7 +183,7 @@ async def test_an_invalid_request_ends_the_stream_and_the_log_says_why(west):
     assert entry["cluster"] == "east"
 
 
-async def test_an_unreadable_digest_does_not_count_as_equal(west):
+async def test_a_stream_with_an_unreadable_digest_is_refused(west):
     stream = await west.open(DELTA_METHOD, "one")
     request = DeltaDiscoveryRequest.FromString(delta_request(FEDERATED_SERVICE, subscribe=("*",)))
     request.initial_resource_versions.append(b"\xff")

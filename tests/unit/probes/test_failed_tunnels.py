@@ -9,6 +9,7 @@ from aiohttp.test_utils import RawTestServer
 from structlog.testing import capture_logs
 
 from peerd.limits import GATEWAY_COUNTERS_BYTES
+from peerd.model.changes import GatewayReading
 from peerd.probes.failed_tunnels import READ_SECONDS, FailedTunnels, read_failures
 from tests.simulation.loop import run
 from tests.support.builders.identities import material
@@ -29,7 +30,7 @@ def test_new_failures_at_any_pod_count_for_a_while_and_a_closed_pod_ends_the_pro
 
     async def after(seconds):
         await asyncio.sleep(seconds)
-        return told[-1].hosts, told[-1].is_complete
+        return told[-1].hosts, told[-1].reading is GatewayReading.COMPLETE
 
     async def main():
         tunnels = FailedTunnels(read, told.extend)
@@ -71,7 +72,10 @@ def test_a_gateway_that_answers_late_causes_no_probes_and_loses_no_failure():
 
     with capture_logs() as logs:
         run(main())
-    assert [(change.hosts, change.is_complete) for change in told] == [(set(), True), ({"web"}, True)]
+    assert [(change.hosts, change.reading is GatewayReading.COMPLETE) for change in told] == [
+        (set(), True),
+        ({"web"}, True),
+    ]
     assert [line["event"] for line in logs] == ["gateway_not_read"]
 
 

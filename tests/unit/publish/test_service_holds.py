@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from peerd.limits import FAULT_REWRITES, PROMPT_STATUSES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.problems.exports import ReachProblem
-from peerd.model.routing import ClusterRoute, Reason, Route
+from peerd.model.routing import CallShare, ClusterRoute, Reason
 from peerd.publish.conditions import DATA_PLANE, PROBLEM
 from peerd.publish.gateway_conditions import Path, PathFacts
 from peerd.publish.service_conditions import REACHABLE, ROUTED
@@ -17,11 +17,11 @@ from tests.support.rigs.clusters import service
 from tests.support.rigs.routing import FAILING, GOOD, RECOVERING, pods
 from tests.support.rigs.statuses import NAME, WEST, StatusRig
 
-WELL, STANDBY = Route(), Route(Reason.STANDBY, 0)
-DEAD, SILENT = Route(Reason.UNREACHABLE, 0), Route(Reason.WORKLOADS_UNREACHABLE, 0)
-BACK = Route(Reason.RECOVERING, 0)
-LOSSY, LOSSY_BUT_NEEDED = Route(Reason.LOSSY, 0), Route(Reason.LOSSY)
-LAST_DEAD, LAST_BACK = Route(Reason.UNREACHABLE, last=True), Route(Reason.RECOVERING, last=True)
+WELL, STANDBY = CallShare(), CallShare(Reason.STANDBY, 0)
+DEAD, SILENT = CallShare(Reason.UNREACHABLE, 0), CallShare(Reason.WORKLOADS_UNREACHABLE, 0)
+BACK = CallShare(Reason.RECOVERING, 0)
+LOSSY, LOSSY_BUT_NEEDED = CallShare(Reason.LOSSY, 0), CallShare(Reason.LOSSY)
+LAST_DEAD, LAST_BACK = CallShare(Reason.UNREACHABLE, last=True), CallShare(Reason.RECOVERING, last=True)
 
 
 def route(rig, numbers, to_west, *, here=True):
@@ -80,14 +80,14 @@ async def test_only_up_to_100_services_follow_a_short_fault(count, writes, fault
 
 async def test_the_last_path_shows_whether_it_is_dead_or_lossy():
     rig = await started(1, LAST_DEAD, here=False)
-    for state, shown in ((Route(Reason.LOSSY, last=True), "False, Lossy"), (LAST_DEAD, "False, NoWay")):
+    for state, shown in ((CallShare(Reason.LOSSY, last=True), "False, Lossy"), (LAST_DEAD, "False, NoWay")):
         route(rig, [0], state, here=False)
         await rig.work(10)
         assert routed(rig, 1) == {shown: 1}
 
 
 async def test_a_last_path_that_times_out_is_written_once_it_is_known_to_be_dead_or_lossy():
-    for state, shown in ((Route(Reason.LOSSY, last=True), "False, Lossy"), (LAST_DEAD, "False, NoWay")):
+    for state, shown in ((CallShare(Reason.LOSSY, last=True), "False, Lossy"), (LAST_DEAD, "False, NoWay")):
         rig = await started(1, here=False)
         rig.may_be_lossy = True
         route(rig, [0], LAST_DEAD, here=False)
@@ -138,7 +138,7 @@ async def test_the_wait_for_a_fault_and_its_end_counts_from_the_link_however_lat
 
 async def test_failing_calls_show_after_two_minutes_although_their_names_keep_changing():
     rig = await started(101, here=False)
-    for state in [LAST_DEAD, Route(Reason.LOSSY, last=True)] * 2 + [LAST_DEAD]:
+    for state in [LAST_DEAD, CallShare(Reason.LOSSY, last=True)] * 2 + [LAST_DEAD]:
         route(rig, range(101), state, here=False)
         await rig.work(29)
     assert routed(rig, 101) == {"False, NoWay": 101}
@@ -194,7 +194,7 @@ async def test_only_up_to_100_services_follow_a_waypoint_that_is_briefly_unready
 async def test_only_up_to_100_services_of_a_namespace_follow_pods_that_go_together(without_pods, writes):
     """That is all that a peer tells of its waypoint."""
     rig = await started(101)
-    route(rig, range(without_pods), Route(Reason.NO_ENDPOINTS, 0))
+    route(rig, range(without_pods), CallShare(Reason.NO_ENDPOINTS, 0))
     await rig.work(119)
     assert len(rig.api.writes) == writes
     await rig.work(20)
@@ -203,7 +203,7 @@ async def test_only_up_to_100_services_of_a_namespace_follow_pods_that_go_togeth
 
 async def test_calls_that_fail_for_one_cause_after_another_wait_only_once():
     rig = await started(101, here=False)
-    for state, seconds in ((Route(Reason.NO_ENDPOINTS, 0), 100), (LAST_DEAD, 45)):
+    for state, seconds in ((CallShare(Reason.NO_ENDPOINTS, 0), 100), (LAST_DEAD, 45)):
         route(rig, range(101), state, here=False)
         await rig.work(seconds)
     assert routed(rig, 101) == {"False, NoWay": 101}
@@ -211,10 +211,10 @@ async def test_calls_that_fail_for_one_cause_after_another_wait_only_once():
 
 async def test_names_without_a_service_here_do_not_delay_the_news_of_those_with_one():
     rig = await started(101)
-    for state in (WELL, Route(Reason.NO_ENDPOINTS, 0)):
+    for state in (WELL, CallShare(Reason.NO_ENDPOINTS, 0)):
         route(rig, range(101, 250), state)
         await rig.work(1)
-    route(rig, [0], Route(Reason.NO_ENDPOINTS, 0))
+    route(rig, [0], CallShare(Reason.NO_ENDPOINTS, 0))
     await rig.work(11)
     assert routed(rig, 1) == {"True, Moved": 1}
 
@@ -245,7 +245,7 @@ async def test_a_flapping_link_shows_each_failure_at_once_and_is_written_twice_a
 @pytest.mark.parametrize(("reason", "has_event"), [(Reason.DRAINED, False), (Reason.NO_ENDPOINTS, True)])
 async def test_in_a_large_mesh_a_move_without_a_fault_does_not_wait(reason, has_event):
     rig = await started(120)
-    route(rig, [0], Route(reason, 0))
+    route(rig, [0], CallShare(reason, 0))
     await rig.work(12)
     assert routed(rig, 1) == {"True, Moved": 1}
     assert rig.statuses.link_tells_move("shop/s0") != has_event

@@ -7,7 +7,7 @@ from peerd.limits import FIRST_STATUS_S, STATUS_REWRITES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord
 from peerd.model.problems.catalogue import PROBLEMS
-from peerd.model.routing import ClusterRoute, Effect, Reason, Route
+from peerd.model.routing import CallShare, ClusterRoute, Effect, Reason
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
@@ -220,7 +220,7 @@ def lacking(cause="SelectorMatchesNothing"):
 
 
 def with_west(reason, effect=Effect.NONE):
-    unusual = () if reason is None else (ClusterRoute("west", "ns/west", Route(reason, 0)),)
+    unusual = () if reason is None else (ClusterRoute("west", "ns/west", CallShare(reason, 0)),)
     called = () if unusual else ("west",)
     return msgspec.structs.replace(
         NAME, clusters=("west",), others=1, here=True, called=called, unusual=unusual, effect=effect
@@ -308,7 +308,7 @@ async def test_one_change_of_a_peer_rewrites_its_link_at_once_and_its_services_i
     rig.statuses.update_names(names.items())
     await rig.start(90)
     rig.api.requests.clear()
-    drained = (ClusterRoute("west", "ns/west", Route(Reason.DRAINED, 0)),)
+    drained = (ClusterRoute("west", "ns/west", CallShare(Reason.DRAINED, 0)),)
     rig.statuses.update_names(
         (key, msgspec.structs.replace(name, unusual=drained, called=())) for key, name in names.items()
     )
