@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: peerd
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
     app: istiod
     istio.io/rev: default
 spec:
@@ -27,7 +27,7 @@ spec:
         app.kubernetes.io/name: peerd
         app.kubernetes.io/instance: peerd
         app.kubernetes.io/part-of: peerd
-        app.kubernetes.io/version: 0.11.0
+        app.kubernetes.io/version: 0.12.0
         app: istiod
         istio.io/rev: default
         istio.io/dataplane-mode: none
@@ -49,7 +49,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: peerd
-        image: peerd:0.11.0
+        image: peerd:0.12.0
         imagePullPolicy: IfNotPresent
         args:
         - serve
@@ -58,7 +58,7 @@ spec:
         - --cluster-id=Kubernetes
         - --state-dir=/var/lib/peerd
         - --gateway-addr=:15016
-        - --gateway-image=peerd:0.11.0
+        - --gateway-image=peerd:0.12.0
         - --trusted-gateway-namespaces=istio-eastwest
         - --kiali-addr=127.0.0.1:8080
         env:

@@ -6,7 +6,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
   name: peerd-istio-system-rights
 spec:
   matchConstraints:
@@ -91,7 +91,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
   name: peerd-istio-system-rights
 spec:
   policyName: peerd-istio-system-rights
