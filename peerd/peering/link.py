@@ -415,10 +415,10 @@ class PeerLink:
 
     async def _put(self, delivery: Delivery) -> dict[str, str]:
         refused: dict[str, str] = {}
-        batches = self._parts.syncs.batches(delivery.puts)
-        for left in range(len(delivery.puts), 0, -IMPORT_BATCH):
-            await self._reserve(min(left, IMPORT_BATCH))
-            refused |= self._importer.put(self._key, delivery.type_url, next(batches))
+        for start in range(0, len(delivery.puts), IMPORT_BATCH):
+            batch = delivery.puts[start : start + IMPORT_BATCH]
+            await self._reserve(len(batch))
+            refused |= self._importer.put(self._key, delivery.type_url, batch)
         return refused
 
     async def _remove(self, type_url: str, names: Sequence[str]) -> None:

@@ -1,19 +1,14 @@
 """Limits how many links connect and import at the same time, as after a start (decision D54)."""
 
 import asyncio
-from bisect import bisect_left
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from math import inf
-from operator import attrgetter
 
 from peerd.limits import PEER_DIALS, PEER_SYNCS, hit
-from peerd.peering.core.importer import IMPORT_BATCH
-from peerd.peering.core.subscription import Put
 
 _SHORTEST_TURN = 0.015  # seconds between two dials
 _LONGEST_TURN = 0.25  # after these seconds, the next link dials even if imports are waiting
-_NAME = attrgetter("name")
 
 
 class Syncs:
@@ -24,7 +19,6 @@ class Syncs:
         self._turn = asyncio.Lock()
         self._dialled = -inf
         self._imports = asyncio.Semaphore(PEER_SYNCS.value)
-        self._reached = ""  # the first name of the latest batch
 
     @asynccontextmanager
     async def dialling(self) -> AsyncIterator[None]:
@@ -49,19 +43,3 @@ class Syncs:
         if self._imports.locked():
             hit(PEER_SYNCS)
         return self._imports
-
-    def batches(self, puts: Sequence[Put]) -> Iterator[Sequence[Put]]:
-        """Yield the resources of a message in batches. Begin at the name that other links have reached.
-
-        Many peers have the same services. If they import a name together, its definitions are merged once.
-        Import each batch at once: a link that waited first would fall behind the others.
-        """
-        if len(puts) <= IMPORT_BATCH:
-            yield puts
-            return
-        ordered = sorted(puts, key=_NAME)
-        reached = bisect_left(ordered, self._reached, key=_NAME)
-        ordered = ordered[reached:] + ordered[:reached]
-        for start in range(0, len(ordered), IMPORT_BATCH):
-            self._reached = ordered[start].name
-            yield ordered[start : start + IMPORT_BATCH]

@@ -2,18 +2,10 @@
 
 import asyncio
 from contextlib import AsyncExitStack
-from itertools import pairwise, zip_longest
+from itertools import pairwise
 
 from peerd.limits import PEER_SYNCS
-from peerd.peering.core.importer import IMPORT_BATCH
-from peerd.peering.core.subscription import Put
 from peerd.peering.syncs import Syncs
-
-NAMES = [f"shop/s{number:03}" for number in range(100)]
-
-
-def message(names):
-    return [Put(name, "1", b"") for name in names]
 
 
 async def fill(stack, syncs):
@@ -48,14 +40,3 @@ async def test_imports_that_never_end_keep_no_peer_away():
     async with AsyncExitStack() as stack, asyncio.timeout(10):
         await fill(stack, syncs)
         assert await dial(syncs)
-
-
-async def test_a_later_link_imports_the_same_names_as_an_earlier_one_and_loses_none():
-    syncs = Syncs()
-    first = syncs.batches(message(NAMES))
-    *_, current = (next(first) for _ in range(4))
-    second = syncs.batches(message(reversed(NAMES)))
-    pairs = [(current, next(second)), *zip_longest(first, second, fillvalue=())]
-    assert all(ours == theirs[: len(ours)] for ours, theirs in pairs if ours)
-    assert sorted(put.name for _, theirs in pairs for put in theirs) == NAMES
-    assert max(len(theirs) for _, theirs in pairs) == IMPORT_BATCH
