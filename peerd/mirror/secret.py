@@ -65,6 +65,7 @@ class MirrorSecret(Handler):
         self._client = KubeClient(server.transport)
         self._changed = changed
         self._read_error = self._write_error = ""
+        self._outdated = ""  # the last version that the API server has refused
         self.is_listed = False
         self.tried = asyncio.Event()
         """Set when the Secret is read, or peerd has learned that it may not read it."""
@@ -101,9 +102,11 @@ class MirrorSecret(Handler):
         """Patch these annotations and data keys into the Secret. Return False after an error.
 
         None removes a key. A missing Secret is only created, empty. If the Secret has changed since it was
-        read, nothing is written, and that is no error.
+        read, nothing is written, and that is no error. A broken watch must then bring the new version first.
         """
         namespace, version = self._server.namespace, self.metadata.resource_version
+        if self.exists and version == self._outdated and not self.is_current:
+            return True
         metadata: dict[str, Any] = {"name": self.name, "namespace": namespace, "labels": LABELS}
         error = ""
         try:
@@ -114,7 +117,10 @@ class MirrorSecret(Handler):
                 patch = {"metadata": metadata, "data": data}
                 await self._client.merge(SECRET, namespace, self.name, patch, manager=FIELD_MANAGER)
         except ApiError as refusal:
-            error = "" if refusal.status == CONFLICT else str(refusal)
+            if refusal.status == CONFLICT:
+                self._outdated = version
+            else:
+                error = str(refusal)
         except ApiUnreachableError as failure:
             error = str(failure)
         if error and error != self._write_error:
