@@ -202,8 +202,16 @@ def _subsets_of_sidecars(case):
 
 @difference("A peer that lacks one of our ports")
 def _fewer_ports(case):
-    if case.caller == ZTUNNEL:
-        case.drop(lambda site: case.ready(EAST) and case.ports(EAST).keys() - case.ports(site).keys())
+    """It stands by if it lacks our first port, or if the clusters with all ports have as many Pods."""
+    ours = list(case.ports(EAST))
+    if case.caller != ZTUNNEL or not case.ready(EAST):
+        return
+    case.drop(lambda site: ours[0] not in case.ports(site))
+    serving = [site for site in (EAST, *PEERS) if ours and ours[0] in case.ports(site)]
+    lacking = [site for site in serving if set(ours) - case.ports(site).keys()]
+    leaving = sum(len(case.ready(site)) for site in lacking)
+    if leaving <= sum(len(case.ready(site)) for site in serving if site not in lacking):
+        case.drop(lambda site: site in lacking)
 
 
 @difference("A port with another name in a peer")
