@@ -102,7 +102,8 @@ class MirrorSecret(Handler):
         """Patch these annotations and data keys into the Secret. Return False after an error.
 
         None removes a key. A missing Secret is only created, empty. If the Secret has changed since it was
-        read, nothing is written, and that is no error. A broken watch must then bring the new version first.
+        read, nothing is written, and that is no error.
+        After such a conflict, nothing is sent while the watch is down, because it would conflict again.
         """
         namespace, version = self._server.namespace, self.metadata.resource_version
         if self.exists and version == self._outdated and not self.is_current:

@@ -9,8 +9,6 @@ HOP_PORT = 15007
 HOP_PORT_NAME = "hop"
 """A gateway's Pod is a replica of the hop if it has a container port of this name."""
 
-OWN_CLUSTER = ""
-"""Stands in place of a link's key, for a retry that goes to our own Pods."""
 
 _PREFIX = "_hop."  # no user's name can be the same, because host names have no underscore
 

@@ -21,8 +21,8 @@ LOSSY = "Lossy"
 OWN_GATEWAY = "local"
 """Stands in place of a link's key for connections that Envoys open to this cluster's gateway."""
 
-OUR_CLUSTER = ""
-"""Stands in place of a link's key for this cluster, wherever it is listed beside its peers."""
+OWN_CLUSTER = ""
+"""This cluster has no link, so it has this key in lists of links."""
 
 MOST_COMPARED_CLUSTERS = 64
 """With more clusters, finding out whether a change of health can wait would cost more than it saves."""
@@ -258,7 +258,7 @@ class ReplicaState(StrEnum):
 
 
 class CallShare(Record, frozen=True):
-    """One cluster's part in the calls of one name. The code calls this its route; it is no HTTPRoute."""
+    """One cluster's part in the calls of one name. It is often named `route`, but is not an HTTPRoute."""
 
     reason: Reason = Reason.SERVING
     share: int = WHOLE  # of the usual weight of its endpoints; 0: it gets no new connections
@@ -327,7 +327,7 @@ class ClusterRoute(Record, frozen=True):
     """A route, with the cluster that it leads to."""
 
     cluster: str
-    peer: str  # the key of the istio-remote Gateway, or OUR_CLUSTER
+    peer: str  # the key of the istio-remote Gateway, or OWN_CLUSTER
     route: CallShare
 
 

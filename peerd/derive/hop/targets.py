@@ -20,8 +20,9 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SAME_ZONE
 from peerd.model.address import NetworkMode, Port, Service, ServicePorts, Workload
 from peerd.model.federation import NetworkGateway
-from peerd.model.hop import HOP_PORT, OWN_CLUSTER, HopRelay, HopTarget, hop_host
+from peerd.model.hop import HOP_PORT, HopRelay, HopTarget, hop_host
 from peerd.model.kube.gateway import Gateway
+from peerd.model.routing import OWN_CLUSTER
 
 _UNUSED_NETWORK = "_direct"  # no caller is in this network, even if the peer is in the local one
 _FALLBACK_WEIGHT = 4_000_000_000  # so that a caller in another network does not choose a replica

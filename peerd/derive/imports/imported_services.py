@@ -329,8 +329,8 @@ class Imports:
             new.service if not new.is_direct and _only_returns(old.service, new.service) else old.service
         )
         origin = _as_fresh_as(new.origin, old.origin)
-        lacks_no_more = new == msgspec.structs.replace(old, origin=origin, service=service)
-        return Lag.MAY_WAIT if lacks_no_more else Lag.MUST_NOT_WAIT
+        is_otherwise_equal = new == msgspec.structs.replace(old, origin=origin, service=service)
+        return Lag.MAY_WAIT if is_otherwise_equal else Lag.MUST_NOT_WAIT
 
     def _derive_again(self, keys: Iterable[ImportKey]) -> None:
         self.table.dirty.update(dict.fromkeys(keys))

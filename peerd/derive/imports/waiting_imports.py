@@ -15,10 +15,10 @@ Judge = Callable[[ImportKey], Collection[str] | None]
 
 
 class Lag(Enum):
-    """What a derived import lacks of its newest state."""
+    """Whether an import is out of date, and whether its update may wait."""
 
-    NOTHING = auto()
-    MAY_WAIT = auto()  # only a new health, or the return of its Pods
+    NOTHING = auto()  # it is up to date
+    MAY_WAIT = auto()  # only its health has changed, or its Pods are ready again
     MUST_NOT_WAIT = auto()
 
 

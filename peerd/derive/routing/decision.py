@@ -45,7 +45,7 @@ from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
 from peerd.model.problems.routing import SteeringProblem
-from peerd.model.routing import OUR_CLUSTER, USUAL, WHOLE, CallShare, Effect, Health, Reason
+from peerd.model.routing import OWN_CLUSTER, USUAL, WHOLE, CallShare, Effect, Health, Reason
 from peerd.model.steering import Steering
 
 FINER = 100
@@ -435,7 +435,7 @@ class Routing:
             if not policy.binds_us or steering == Steering():
                 return {}
             ports, ready = self._exports.served_ports(ctx, info), self._exports.count_endpoints(ctx, info.key)
-            candidates.insert(0, SteeringCandidate(self._cluster, OUR_CLUSTER, ready, ports))
+            candidates.insert(0, SteeringCandidate(self._cluster, OWN_CLUSTER, ready, ports))
             if not steering.failover and self._mixed.stays_here_unless_steered(ctx, key):
                 steering = Steering((self._cluster,), steering.weights, steering.min_ready)
         if not candidates or (self._is_addon and changes_nothing(steering, candidates)):
@@ -500,7 +500,7 @@ class Routing:
         if not self._is_addon or not self._exports.has_uneven_pods(ctx, info):
             return False
         plan = ctx.get(self.ports.table, key)
-        return plan is not None and OUR_CLUSTER in plan.replaced
+        return plan is not None and OWN_CLUSTER in plan.replaced
 
     def _serving(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
         """Return the local service behind a hostname, if it could take the calls of some port."""

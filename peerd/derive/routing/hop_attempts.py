@@ -8,8 +8,9 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.routing.ranks import BEST, FAILING, rank_of
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.federation import FederatedService
-from peerd.model.hop import OWN_CLUSTER, HopChoice
+from peerd.model.hop import HopChoice
 from peerd.model.record import Record
+from peerd.model.routing import OWN_CLUSTER
 
 ALL = 1_000_000
 """The largest sum of a route's weights."""

@@ -20,8 +20,8 @@ from peerd.derive.routing.weights import Weights
 from peerd.derive.workloads.endpoints import ports_in
 from peerd.model.address import LoadBalancing, Locality, Scope, Service, Workload
 from peerd.model.federation import FederatedService, count_healthy
-from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute, is_hop
-from peerd.model.routing import Reason
+from peerd.model.hop import HopChoice, HopRoute, is_hop
+from peerd.model.routing import OWN_CLUSTER, Reason
 
 
 class HopRoutes:

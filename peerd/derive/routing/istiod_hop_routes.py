@@ -16,8 +16,8 @@ from peerd.derive.routing.hop_attempts import hop_candidates, weighted_choices
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import weight_of
 from peerd.model.federation import FederatedService, count_healthy
-from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute
-from peerd.model.routing import CallShare, Reason
+from peerd.model.hop import HopChoice, HopRoute
+from peerd.model.routing import OWN_CLUSTER, CallShare, Reason
 
 
 class IstiodHopRoutes:

@@ -27,7 +27,7 @@ from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Service
 from peerd.model.federation import Capacity, count_healthy
 from peerd.model.record import Record
-from peerd.model.routing import OUR_CLUSTER, WHOLE
+from peerd.model.routing import OWN_CLUSTER, WHOLE
 
 _Ports = frozenset[int]
 Places = Callable[[Context, GlobalName, Import | None, Iterable[Capacity]], Mapping[Hashable, int]]
@@ -36,7 +36,7 @@ Places = Callable[[Context, GlobalName, Import | None, Iterable[Capacity]], Mapp
 class Offer(NamedTuple):
     """A cluster that has ready Pods for a hostname, and that we may call."""
 
-    link: str  # or OUR_CLUSTER
+    link: str  # or OWN_CLUSTER
     rank: int
     share: int  # what a drain leaves it
     pods: int
@@ -49,7 +49,7 @@ class Offer(NamedTuple):
 
 
 class PortPlan(Record, frozen=True):
-    """What the ports change for one hostname. Clusters are named by their link, or OUR_CLUSTER."""
+    """What the ports change for one hostname. Clusters are named by their link, or OWN_CLUSTER."""
 
     main: int
     differs: bool  # whether the clusters serve different ports now
@@ -213,7 +213,7 @@ class PortPlans:
         def offer(
             to: Import | None, rank: int, served: _Ports, main: _Ports, pods: Sequence[Capacity]
         ) -> Offer:
-            link, share = (to.origin.peer, to.origin.share) if to else (OUR_CLUSTER, WHOLE)
+            link, share = (to.origin.peer, to.origin.share) if to else (OWN_CLUSTER, WHOLE)
             plain = Offer(link, rank, share, count_healthy(pods), ports & served)
             if self._places is None:
                 return plain

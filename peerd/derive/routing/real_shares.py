@@ -14,7 +14,7 @@ from peerd.derive.routing.traffic_distribution import matching_levels
 from peerd.model.address import Locality
 from peerd.model.federation import count_healthy
 from peerd.model.record import shared
-from peerd.model.routing import OUR_CLUSTER, USUAL, WHOLE, CallShare, ClusterRoute, Reason
+from peerd.model.routing import OWN_CLUSTER, USUAL, WHOLE, CallShare, ClusterRoute, Reason
 
 _STANDBY_PART = 0.01  # a peer that stands by with a tiny weight gets less than this
 
@@ -35,7 +35,7 @@ def with_fractions(
     """
     routes = []
     for cluster, link in (
-        (assignment.name.cluster, OUR_CLUSTER),
+        (assignment.name.cluster, OWN_CLUSTER),
         *((to.cluster, to.link) for to in assignment.peers),
     ):
         route = assignment.route(link)
@@ -50,9 +50,8 @@ def with_fractions(
         elif cluster in assignment.fractions and cluster in known and route.reason is Reason.SERVING:
             route = CallShare(Reason.FARTHER, route.share)
         elif cluster in assignment.fractions:
-            route = (
-                replace(route, part=0) if link else CallShare(Reason.STANDBY, part=0)
-            )  # we have lost no Pods
+            # This cluster only stands by, because it has lost no Pods.
+            route = replace(route, part=0) if link else CallShare(Reason.STANDBY, part=0)
         routes += [ClusterRoute(cluster, link, route)] if route != USUAL else []
     return replace(assignment, fractions=fractions, routes=tuple(routes))
 
@@ -148,12 +147,12 @@ def _effective_routes(
     name: NameFacts, peers: list[PeerAssignment], fractions: Mapping[str, float]
 ) -> Iterator[ClusterRoute]:
     """Yield the route of each cluster, corrected by the *fractions* of calls that it really gets."""
-    own = name.plan.routes[OUR_CLUSTER].route if name.plan and OUR_CLUSTER in name.plan.routes else USUAL
+    own = name.plan.routes[OWN_CLUSTER].route if name.plan and OWN_CLUSTER in name.plan.routes else USUAL
     if name.serves_locally:
         fraction = fractions.get(name.cluster)
         yield ClusterRoute(
             name.cluster,
-            OUR_CLUSTER,
+            OWN_CLUSTER,
             _with_fraction(own, fraction) if fraction else CallShare(Reason.FARTHER),
         )
     for peer in peers:

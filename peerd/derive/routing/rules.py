@@ -264,13 +264,13 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
 def _standbys_in_envoys(
     name: NameFacts, peers: Sequence[PeerAssignment], *, may_eject: bool, is_unnoticed: bool
 ) -> Collection[str]:
-    """Return the links that stay in Envoys without calls, for the time when the called Pods are ejected.
+    """Return the links of the standbys. Envoys call these only after they have ejected the other Pods.
 
     With *may_eject*, a rule can make Envoys leave ready Pods. With *is_unnoticed*, a standby takes no call.
     """
     plan, rules = name.plan, name.traffic_rules or name.attached_rules
-    only_we_are_called = plan and (plan.after_local or not any(peer.weight for peer in peers))
-    if plan and only_we_are_called and is_unnoticed and name.serves_locally:
+    peers_get_calls = any(peer.weight for peer in peers)
+    if plan and (plan.after_local or not peers_get_calls) and is_unnoticed and name.serves_locally:
         waiting = plan.after_local or {to.link for to in peers if to.is_rounded_away}
         return {to.link for to in peers if to.link in waiting and not (to.is_direct or to.weight)}
     if not (may_eject or (is_unnoticed and (name.attached_rules or name.has_default_outliers))):

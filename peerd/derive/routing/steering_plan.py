@@ -12,7 +12,7 @@ from itertools import groupby
 import msgspec
 
 from peerd.model.record import Record
-from peerd.model.routing import OUR_CLUSTER, WHOLE, CallShare, ClusterRoute, Reason
+from peerd.model.routing import OWN_CLUSTER, WHOLE, CallShare, ClusterRoute, Reason
 from peerd.model.steering import Steering
 
 
@@ -20,7 +20,7 @@ class SteeringCandidate(Record, frozen=True):
     """A cluster that has ready endpoints for a hostname, and that no healthier cluster replaces."""
 
     cluster: str
-    peer: str  # the key of the istio-remote Gateway, or OUR_CLUSTER
+    peer: str  # the key of the istio-remote Gateway, or OWN_CLUSTER
     ready: int
     ports: frozenset[int]  # those ports of the name that it serves
     near: bool = True  # false if the proxies themselves prefer our network, and this is another one
@@ -50,7 +50,7 @@ class SteeringPlan(Record, frozen=True):
     @property
     def relies_on_peers(self) -> bool:
         """Whether our own Pods must not take all calls: they get under a third, or lack `min-ready`."""
-        own = self.routes[OUR_CLUSTER].route if OUR_CLUSTER in self.routes else None
+        own = self.routes[OWN_CLUSTER].route if OWN_CLUSTER in self.routes else None
         return own is None or own.reason is Reason.FEW_READY or (own.part is not None and own.part < 1 / 3)
 
     def whole_weight(self, ours: int) -> float:
@@ -58,7 +58,7 @@ class SteeringPlan(Record, frozen=True):
 
         It is 0 if this cluster gets no calls.
         """
-        own = self.routes.get(OUR_CLUSTER)
+        own = self.routes.get(OWN_CLUSTER)
         return ours / own.route.part if own is not None and own.route.part else 0
 
 
@@ -109,7 +109,7 @@ def plan_steering(
     next_in_line = frozenset(_divide_calls(_priority_groups(steering, waiting), steering.min_ready)[0])
     if all(each.behind_gateway for each in candidates):
         return msgspec.structs.replace(plan, standbys=next_in_line)
-    return msgspec.structs.replace(plan, after_local=next_in_line) if parts.keys() == {OUR_CLUSTER} else plan
+    return msgspec.structs.replace(plan, after_local=next_in_line) if parts.keys() == {OWN_CLUSTER} else plan
 
 
 def changes_nothing(steering: Steering, candidates: Sequence[SteeringCandidate]) -> bool:

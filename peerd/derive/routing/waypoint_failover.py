@@ -14,7 +14,7 @@ from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import stand_in_key
 from peerd.model.address import GatewayAddress, NamespacedHostname, Port, Service, ServicePorts
 from peerd.model.federation import count_healthy
-from peerd.model.routing import OUR_CLUSTER, CallShare, ClusterRoute, Reason
+from peerd.model.routing import OWN_CLUSTER, CallShare, ClusterRoute, Reason
 
 _PORTS = (Port(HBONE_PORT, HBONE_PORT),)
 
@@ -108,4 +108,4 @@ class StandIns:
             routes.append(ClusterRoute(imported.origin.cluster, link, route))
         is_last = stand_in is None and not any(to.route.is_called for to in routes)
         own = CallShare(self._routing.local_state(ctx, service, key), 0, last=is_last)
-        return ClusterRoute(self._cluster, OUR_CLUSTER, own), *routes
+        return ClusterRoute(self._cluster, OWN_CLUSTER, own), *routes

@@ -22,7 +22,7 @@ from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service, Workload, WorkloadStatus
 from peerd.model.federation import PortSet
 from peerd.model.record import Record
-from peerd.model.routing import OUR_CLUSTER, USUAL, CallShare, ClusterRoute, Reason
+from peerd.model.routing import OWN_CLUSTER, USUAL, CallShare, ClusterRoute, Reason
 
 _Place = tuple[bool, Locality]  # whether it is on our network, and where
 _NO_PREFERENCE = LoadBalancing()
@@ -108,7 +108,7 @@ class NearestClusters:
             return {}
         idle = {link for link, to in routes.items() if not to.route.is_called}
         name = f"{definitions[0].namespace}/{definitions[0].name}"
-        own = None if OUR_CLUSTER in idle else ctx.ask(self._own, (name, key))
+        own = None if OWN_CLUSTER in idle else ctx.ask(self._own, (name, key))
         scopes = _balancing(service).routing_preference
         all_are_far = scopes[:1] == (Scope.NETWORK,) and ctx.get(self._on_our_network, name) is None
         # Most names take one of the next two ways, which read no import.
@@ -118,7 +118,7 @@ class NearestClusters:
         if mode is Mode.STRICT or (all_are_far and own and _serves_all(own, service)):
             offers, nearest = {}, set[str]()
         else:
-            offers = dict(self._offers(ctx, name, key, peers, routes)) | ({OUR_CLUSTER: own} if own else {})
+            offers = dict(self._offers(ctx, name, key, peers, routes)) | ({OWN_CLUSTER: own} if own else {})
             nearest = _nearest(offers, service, ctx.find(self._callers, ONLY) or (Locality(),))
         marked = {}
         for link in peers.keys() - nearest:
