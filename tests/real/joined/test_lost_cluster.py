@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from tests.real import sample
 from tests.real.clusters import GATEWAYS, SYSTEM, at_once
 from tests.real.empty import wipe
 from tests.real.joined.later import HBONE, PEERS, address_of, admits, ca_of, ten_and_ten
@@ -38,6 +39,12 @@ def _call_north(team):
     shop.expect(team.east, [(shop.ordinary(FAR), "/", {})], [200], "one")
 
 
+def _call_a_new_global_name(cluster):
+    """Some releases of istiod miss each new ServiceEntry once a cluster has left the mirrors' Secret."""
+    with cluster.applied(shop.service("late", shop.WITH_GLOBAL_NAME, SERVERS)):
+        shop.expect(cluster, [(sample.host("late"), "/", {})], [200], "one")
+
+
 def _gateway_pods(*clusters):
     """Open tunnels end with these."""
     return {pod["metadata"]["uid"] for cluster in clusters for pod in cluster.pods(*cluster.gateways())}
@@ -68,3 +75,4 @@ def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team, tmp_path
     assert f"no remaining cluster serves {shop.ordinary(FAR)}" in plan
     assert (still_open, admitting) == (set(), [])
     assert not any(asyncio.run(admits(*door, stolen)) for door in doors)
+    at_once(_call_a_new_global_name, (east, west))
