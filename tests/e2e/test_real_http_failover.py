@@ -39,7 +39,7 @@ __all__ = ["pytestmark"]
 
 GATEWAYS = ADDRESSES | {"north": "203.0.113.9"}
 REQUESTS = 40
-EJECTION_GAP_SECONDS = 1  # Envoy's update_merge_window: it delays a second ejection within this time
+MERGE_WINDOW_SECONDS = 1  # Envoy's update_merge_window
 
 
 def documented(kind, name):
@@ -52,6 +52,12 @@ def rule_for(name, **policy):
     rule["spec"]["host"] = f"{name}.shop.mesh.internal"  # as the page says for mode split
     rule["spec"]["trafficPolicy"] |= policy
     return rule
+
+
+def make_fail(pod):
+    """Wait first, because Envoy delays an ejection that closely follows another change of its hosts."""
+    time.sleep(MERGE_WINDOW_SECONDS)
+    pod.answer_with(503)
 
 
 class Mesh:
@@ -185,7 +191,7 @@ def test_requests_leave_our_failing_pod_and_return_after_the_ejection(mesh):
     mesh.wait_for_hosts("reviews", 2)
     mesh.apply_rule(rule_for("reviews"))
     mesh.expect("reviews", {"east 200": 40})
-    pods["east"].answer_with(503)
+    make_fail(pods["east"])
     began = time.monotonic()
     mesh.expect("reviews", {"east 503": 5, "west 200": 35})
     pods["east"].answer_with(200)
@@ -199,7 +205,7 @@ def test_requests_leave_our_failing_pod_and_return_after_the_ejection(mesh):
 def test_the_documented_mistakes_make_the_rule_do_nothing(mesh):
     pods = mesh.serve("wrong", "east", "west")
     mesh.wait_for_hosts("wrong", 2)
-    pods["east"].answer_with(503)
+    make_fail(pods["east"])
     mesh.expect("wrong", {"east 503": 40})
     ordinary, timid = rule_for("wrong"), rule_for("wrong")
     ordinary["metadata"]["name"], ordinary["spec"]["host"] = "ordinary", "wrong.shop.svc.cluster.local"
@@ -215,11 +221,10 @@ def test_requests_leave_one_of_two_other_clusters_and_fail_when_both_are_ejected
     eventually(partial(mesh.waypoints["west"].hosts, "far"), "west's waypoint knows the name")
     mesh.wait_for_hosts("far", 2)
     mesh.apply_rule(rule_for("far"))
-    pods["west"].answer_with(503)
+    make_fail(pods["west"])
     mesh.expect("far", {"west 503": 5, "north 200": 35})
     assert mesh.waypoints["west"].requests("far") >= 10
-    time.sleep(EJECTION_GAP_SECONDS)
-    pods["north"].answer_with(503)
+    make_fail(pods["north"])
     for proxy in mesh.proxies:
         answers = proxy.call("far", REQUESTS)
         assert (answers.count("north 503"), answers[-1]) == (5, "no healthy upstream 503")
@@ -252,7 +257,7 @@ def test_a_dead_cluster_is_replaced_as_the_next_in_line(mesh):
     mesh.apply_rule(rule_for("line"))
     for proxy in mesh.proxies:
         eventually(lambda proxy=proxy: GATEWAYS["west"] in str(proxy.hosts("line")), "west is next in line")
-    pods["east"].answer_with(503)
+    make_fail(pods["east"])
     mesh.expect("line", {"east 503": 5, "west 200": 35})
     east = mesh.nodes["east"].cluster
     with mesh.nodes["west"].cluster.network.cut_off():
@@ -278,7 +283,7 @@ def test_weights_among_other_clusters_hold_whatever_their_zones(mesh):
     mesh.wait_for_hosts("zones", 2)
     mesh.apply_rule(rule_for("zones"))
     mesh.expect_halves("zones", "west", "north")
-    pods["west"].answer_with(503)
+    make_fail(pods["west"])
     mesh.expect("zones", {"west 503": 5, "north 200": 35})
 
 
@@ -302,7 +307,7 @@ def test_shares_with_our_pods_need_istiods_preference_turned_off(mesh, name, ste
     with mesh.configured(localityLbSetting={"enabled": False}):
         eventually(lambda: priorities() == {0}, "istiod prefers no locality")
         mesh.expect_halves(name, "east", "west", ingress)
-        pods["east"].answer_with(503)
+        make_fail(pods["east"])
         mesh.expect(name, {"east 503": 5, "west 200": 35}, ingress)
         annotations = "peering.peerd.io/weights- peering.peerd.io/min-ready-"
         mesh.shells["east"].run(f"kubectl annotate service {name} --namespace shop {annotations}")
@@ -318,7 +323,7 @@ def test_retries_hide_the_errors(mesh):
     retries = documented("VirtualService", "retry")["spec"]["http"][-1]["retries"]
     with mesh.configured(defaultHttpRetryPolicy=retries):
         eventually(mesh.ingress.retries_elsewhere, "the ingress gateway has the retries")
-        pods["east"].answer_with(503)
+        make_fail(pods["east"])
         mesh.expect("retry", {"west 200": 40})
 
 
