@@ -71,10 +71,12 @@ class Balancer:
 
 
 async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Copy data until one side closes. Forward a half-close to the other side."""
-    with contextlib.suppress(OSError):
+    """Copy data until one side closes. Forward a half-close to the other side, and close it after a reset."""
+    try:
         while data := await reader.read(65536):
             writer.write(data)
             await writer.drain()
         if writer.can_write_eof():
             writer.write_eof()
+    except OSError:
+        writer.close()
