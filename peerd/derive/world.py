@@ -132,7 +132,7 @@ class World:
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
         given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
         exports = self._export(given)
-        self._departures = Departures(self.engine, given, exports) if settings.mode.has_mirrors else None
+        self._departures = Departures(self.engine, given, exports) if settings.mode.has_istiod else None
         tables = self._route(given, exports)
         self.waiting, self._tables = self.global_services.accepted.waiting, tables
         self._assignments: Mapping[str, LoadAssignment] = {}
@@ -143,7 +143,7 @@ class World:
         self._report(exports.behind_waypoints.diagnostics, *Unserved(self.engine, given).diagnostics)
         suspects = self._choose_probes(given, tables)
         offers = suspects.add_to(self.engine, tables.drained.offers)
-        if settings.mode.has_mirrors:
+        if settings.mode.has_istiod:
             self.served_names = self._with_mirrors(given, tables, offers, obstacles)
         else:
             self.served_names = self._without_mirrors(given, tables, offers, obstacles)
@@ -219,7 +219,7 @@ class World:
         )
         self._report(entries.diagnostics, hostnames.diagnostics, allocations.diagnostics, *names.diagnostics)
         # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
-        if settings.mode.serves_ztunnels:
+        if not settings.mode.has_istiod:
             self._commit_as("wanted_hosts", engine.union("wanted hosts", names.wanted, entries.wanted))
         return GivenNames(
             **vars(given),
@@ -297,7 +297,7 @@ class World:
         services = engine.union(
             "all services", tables.stand_ins.services, names.local_wire, tables.for_machines, names.wire
         )
-        if given.settings.mode.serves_ztunnels:
+        if not given.settings.mode.has_istiod:
             services = engine.union(
                 "services by port", tables.routing.ports.services(engine, services), services
             )
@@ -307,7 +307,7 @@ class World:
             engine, cluster=cluster, plans=tables.routing.plans, services=services, workloads=workloads
         )
         replaced: list[Collection[str, Any]] = [weights.services]
-        if given.settings.mode.serves_ztunnels:
+        if not given.settings.mode.has_istiod:
             hop = HopRoutes(engine, given, tables, weights)
             self._commit_as("hop_routes", hop.table)
             replaced.insert(0, hop.services)
@@ -384,22 +384,15 @@ class World:
     def _without_mirrors(
         self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers, obstacles: Obstacles
     ) -> ServedNames:
-        mode, differences = given.settings.mode, self._compare_policies(given, tables, offers)
+        differences = self._compare_policies(given, tables, offers)
         unusual = unusual_routes(self.engine, self.global_services, tables.routing, tables.override_routes)
         routes: RoutesByName = self.engine.index(
             "unusual routes by name", unusual, lambda key, _route: (key[0],)
         )
-        earlier = routes
-        if not mode.has_istiod:
-            routes = NearestClusters(self.engine, given, tables, routes, self.flat.wire).routes
-        if mode.writes_objects:
+        earlier, routes = routes, NearestClusters(self.engine, given, tables, routes, self.flat.wire).routes
+        if given.settings.mode.writes_objects:
             generation = self._generation(given, tables)
-            if not mode.has_istiod:
-                generation.without_istiod()
-            elif mode.istiod_serves_only_envoys:
-                generation.for_split()
-            else:
-                generation.for_beside()
+            generation.without_istiod()
             self._commit_objects(given, generation, NameStatus(self.engine, given, tables, obstacles, routes))
         else:
             self._commit_as("takeovers", self.global_services.takeovers)

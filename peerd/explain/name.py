@@ -8,7 +8,7 @@ import msgspec
 
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.generated_names import pod_name
-from peerd.derive.names.scope import sharing_label
+from peerd.derive.names.scope import SHARING_LABEL
 from peerd.explain.facts import Call, dig
 from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, object_of, service_of
 from peerd.explain.sharing import Cause, asks_for_no_name, not_shared
@@ -220,11 +220,11 @@ def _of_ordinary(call: Call, home: View, others: Sequence[View]) -> Iterator[Cau
     if home.objects.get("Service", namespace, name) is not None:
         yield f"Service {namespace}/{name} has no ready Pod of that name", "check the name and the Pod"
     text = f"{home.cluster} has no Service {namespace}/{name}"
-    shared, mode, ways = f"{name}.{namespace}.{home.served.global_domain}", home.served.mode, []
+    shared, ways = f"{name}.{namespace}.{home.served.global_domain}", []
     is_imported = shared in home.served.nearby
     is_elsewhere = is_imported or any(far.objects.get("Service", namespace, name) for far in others)
-    if is_elsewhere and mode.shares_ordinary_names:
-        ways.append(f"create it here too, even without Pods, with the label {sharing_label(mode)}")
+    if is_elsewhere:
+        ways.append(f"create it here too, even without Pods, with the label {SHARING_LABEL}")
     if is_imported:
         ways.append(f"call the global name {shared}, which reaches other clusters")
     if ways:

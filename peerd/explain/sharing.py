@@ -26,7 +26,7 @@ def not_shared(namespace: str, name: str, view: View) -> Cause | None:
     if tree is None or condition(tree, FEDERATED).get("status") == "True":
         return None
     what, problems = f"Service {namespace}/{name} in {view.cluster}", _problems(tree, view)
-    obstacle, fix = label_obstacle(problems), how_to_share(view.served.mode, problems)
+    obstacle, fix = label_obstacle(problems), how_to_share(problems)
     is_asked = _reach(tree, view).scope is not None or view.objects.get("ServiceExport", namespace, name)
     if is_asked and obstacle is None:
         return None
@@ -75,7 +75,7 @@ def stays_here(service: Service, home: View, others: Iterable[View]) -> Cause | 
     problems = _problems(tree, home)
     if obstacle := label_obstacle(problems):
         text += f" ({obstacle.field}: {obstacle.message})"
-    return text, how_to_share(home.served.mode, problems)
+    return text, how_to_share(problems)
 
 
 def _problems(service: Tree, view: View) -> list[Diagnostic]:

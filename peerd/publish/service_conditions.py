@@ -236,7 +236,7 @@ def _federated(
         fix = (
             "an ExternalName Service has no endpoints to share"
             if external
-            else f"to share it here too, {how_to_share(most.mode, diagnostics)}"
+            else f"to share it here too, {how_to_share(diagnostics)}"
         )
         return false(FEDERATED, "NotExported", f"{served}; {fix}")
     return true(FEDERATED, "Exported" if most.others else "OnlyHere", served)

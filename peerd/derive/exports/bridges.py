@@ -30,7 +30,6 @@ class Bridges:
         self._policies = BridgePolicies(engine, given)
         self._kinds = given.kinds.kinds
         self._mesh = given.mesh
-        self._mode = given.settings.mode
         self._narrow = given.global_services.narrow.table
         self._scoped = given.global_services.scoped
         self._gateways = given.info.gateways
@@ -51,9 +50,7 @@ class Bridges:
         place = f"{SERVICE}/{key}", BRIDGE.field
         scoped = ctx.get(self._scoped, key)
         if scoped is None or scoped.definition is None or scoped.info.source != SERVICE:
-            return ExportProblem.BridgeNotGlobal(
-                *place, how_to_share(self._mode, scoped.diagnostics if scoped else ())
-            )
+            return ExportProblem.BridgeNotGlobal(*place, how_to_share(scoped.diagnostics if scoped else ()))
         if obstacle := self._obstacle(ctx, scoped):
             return obstacle(*place)
         gateways = [

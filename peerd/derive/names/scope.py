@@ -6,7 +6,6 @@ from peerd.model.federation import FederationScope
 from peerd.model.key import Metadata
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE, TAKEOVER
 from peerd.model.mesh import ScopeRule
-from peerd.model.mode import RunMode
 from peerd.model.record import Record
 
 
@@ -22,11 +21,7 @@ class Reach(Record, frozen=True):
 
 
 LOCAL_ONLY = Reach(opted_out=True)
-
-
-def sharing_label(mode: RunMode) -> str:
-    """Return the label that advice names for sharing a Service."""
-    return f"{ISTIO_GLOBAL}=true" if mode.shares_ordinary_names else f"{SCOPE}=global"
+SHARING_LABEL = f"{ISTIO_GLOBAL}=true"  # the label that advice names for sharing a Service
 
 
 def read_reach(

@@ -159,7 +159,7 @@ class ScopedServices:
             reach = msgspec.structs.replace(reach, scope=None)
         export_to = read_list(where, meta)
         if export_to is not None and reach.scope is None and not reach.opted_out:
-            fix = how_to_share(self._settings.mode, diagnostics)
+            fix = how_to_share(diagnostics)
             diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field, fix))
         if reach.scope is None and not reach.takeover and not reach.opted_out and not diagnostics:
             return None
@@ -220,7 +220,7 @@ class ScopedServices:
         if self._gets_names(reach) or reach.scope is None:
             return
         if not reach.takeover:
-            instead = f"{how_to_share(self._settings.mode, found)}, and call its ordinary name"
+            instead = f"{how_to_share(found)}, and call its ordinary name"
             yield NameProblem.GlobalNamesOff(where, SCOPE.field, instead)
         if not CLUSTER_NAMES.read(meta, namespace):
             return
@@ -252,7 +252,7 @@ class ScopedServices:
         scope = read_reach(meta, None).scope
         diagnostics: list[Diagnostic] = []
         if SCOPE.name not in meta.labels:
-            fix = how_to_share(self._settings.mode, (), SERVICE_ENTRY)
+            fix = how_to_share((), SERVICE_ENTRY)
             diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field, fix))
         namespace = ctx.get(self._namespaces, meta.namespace)
         tcp_ports = ((port.number, port.name) for port in entry.spec.ports if port.protocol.upper() != "UDP")

@@ -5,12 +5,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.istiod_scope import matching_labels
-from peerd.derive.names.scope import Reach, is_global_by_rule, sharing_label
+from peerd.derive.names.scope import SHARING_LABEL, Reach, is_global_by_rule
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.key import KEYS, Metadata
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE, TAKEOVER
 from peerd.model.mesh import ScopeRule
-from peerd.model.mode import RunMode
 from peerd.model.problems.keys import LabelProblem
 from peerd.model.problems.names import NameProblem
 
@@ -31,11 +30,11 @@ def label_obstacle(problems: Iterable[Diagnostic]) -> Diagnostic | None:
     return min((problem for problem in problems if problem.code in _OBSTACLES), default=None)
 
 
-def how_to_share(mode: RunMode, problems: Iterable[Diagnostic], kind: str = SERVICE) -> str:
+def how_to_share(problems: Iterable[Diagnostic], kind: str = SERVICE) -> str:
     """Return the next step towards sharing a service. Its *problems* tell if it has the label already."""
     if obstacle := label_obstacle(problems):
         return obstacle.fix
-    return f"label it {sharing_label(mode)}" if kind == SERVICE else f"label it {SCOPE}=global"
+    return f"label it {SHARING_LABEL}" if kind == SERVICE else f"label it {SCOPE}=global"
 
 
 def idle_service_labels(

@@ -32,7 +32,6 @@ from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, asks_alone_for_wayp
 from peerd.model.keys import BRIDGE, DISTRIBUTION, INGRESS_USE_WAYPOINT, TAKEOVER, USE_WAYPOINT
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
-from peerd.model.mode import RunMode
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.names import NameProblem
 from peerd.model.routing import Health
@@ -155,7 +154,7 @@ class AddonLimits:
             return
         place = scoped.info.where, DISTRIBUTION.field, name.host
         if near := [to.origin.cluster for to in self._names.imports_of(ctx, name.key) if to.is_direct]:
-            fix = f"{how_to_share(RunMode.ADDON, scoped.diagnostics)}, and call its ordinary name"
+            fix = f"{how_to_share(scoped.diagnostics)}, and call its ordinary name"
             if scoped.info.source != SERVICE:
                 fix = "share a Service instead, and call its ordinary name"
             yield AddonProblem.GlobalNameStaysHere(*place, some_of(near), SAME_NETWORK.cause, fix)
@@ -167,7 +166,7 @@ class AddonLimits:
         """Report a takeover that only peerd knows of."""
         info = scoped.info
         if scoped.reach.takeover and not self._scope.is_global(ctx, info):
-            fix = how_to_share(RunMode.ADDON, scoped.diagnostics)
+            fix = how_to_share(scoped.diagnostics)
             if label_obstacle(scoped.diagnostics) is None:
                 fix += (
                     ", or ask the platform team for istiod's rules for takeovers"

@@ -17,7 +17,6 @@ from peerd.derive.global_entries.workload_entries import RemoteWorkloadEntries
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.local_weights.demands import Demands
 from peerd.derive.local_weights.weighted_pods import WeightedPods
-from peerd.derive.mirrors.bridge_ports import check_bridge_ports
 from peerd.derive.mirrors.envoy_names import names_called_by_envoys
 from peerd.derive.mirrors.ip_families import check_gateway_families
 from peerd.derive.mirrors.local_mirror import LocalMirror
@@ -29,8 +28,8 @@ from peerd.derive.mirrors.subset_endpoints import SubsetEndpoints
 from peerd.derive.names.segments import Segments
 from peerd.derive.objects.addon_limits import AddonLimits
 from peerd.derive.objects.ingress_limits import IngressLimits
-from peerd.derive.objects.istiod_limits import check_flags, check_takeover
-from peerd.derive.objects.ordinary_name_entries import OrdinaryNameEntries, idle_names
+from peerd.derive.objects.istiod_limits import check_flags
+from peerd.derive.objects.ordinary_name_entries import OrdinaryNameEntries
 from peerd.derive.objects.other_ingresses import OtherIngresses
 from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.routing.assignment import LoadAssignment
@@ -153,49 +152,6 @@ class Generation:
         if given.settings.global_names:
             self.diagnostics.append(engine.derive_many("lost ports", given.global_services.names, lost_ports))
         return assignments, mirrors, gateway, subsets
-
-    def for_split(self) -> None:
-        called = self._remote_workloads()
-        engine, given, routing = self._engine, self._given, self._tables.routing
-        local = OrdinaryNameEntries(engine, given, self._placement, idle_names(engine, given, routing))
-        sidecars = RemoteSidecars(engine, given, routing)
-        standbys = self._tables.remote.standbys(engine)
-        loops = WaypointLoops(engine, given.global_services, routing)
-        self.tables.append(engine.union("all generated service entries", self._services.table, local.table))
-        self._add_workload_entries(
-            engine.union("all generated targets", self._services.targets, local.targets),
-            engine.union("all remote workloads", called, sidecars.table, standbys),
-            loops=loops,
-        )
-        self.diagnostics += [local.diagnostics, sidecars.diagnostics, loops.diagnostics]
-        self.diagnostics.append(check_bridge_ports(engine, given))
-
-    def for_beside(self) -> None:
-        """Mode both writes the same objects."""
-        called = self._remote_workloads()
-        engine, names = self._engine, self._given.global_services
-        loops = WaypointLoops(engine, names, self._tables.routing)
-        self.tables.append(self._services.table)
-        self._add_workload_entries(self._services.targets, called, loops=loops)
-        self.diagnostics.append(loops.diagnostics)
-        if self._given.settings.mode.serves_ztunnels:
-            return
-        # Beside istiod, a name is taken over only when its Service is gone. So the takeover request is
-        # recorded even before a peer has the name.
-        requested = engine.derive(
-            "takeovers requested beside istiod",
-            names.scoped,
-            lambda _ctx, _key, scoped: Takeover(scoped.reach.by_rule) if scoped.reach.takeover else None,
-        )
-        self.takeovers = engine.union("takeovers beside istiod", names.takeovers, requested)
-        self.diagnostics.append(
-            engine.derive_many("takeovers that istiod cannot serve", names.scoped, check_takeover)
-        )
-
-    def _remote_workloads(self) -> Collection[str, Workload]:
-        """Return the remote Workloads with istiod's weights, in the modes without mirrors."""
-        weighted = self._for_any_istiod().workloads(self._engine)
-        return self._engine.union("workloads that get calls", weighted, self._tables.remote.wire, self._flat)
 
     def _for_any_istiod(self) -> IstiodWeights:
         """Add the problems of any mode with an istiod, and return the weights that it can follow."""

@@ -2,7 +2,7 @@
 
 The inputs are the services that peers export (an *import* is one service of one peer), the results of health
 probes, and the local Services with their annotations and DestinationRules. `Routing.route` (decision.py)
-judges one peer in every mode: it returns a `CallShare`, which has the peer's share and the reason.
+judges one peer in both modes: it returns a `CallShare`, which has the peer's share and the reason.
 In mode addon, `assign_load` (rules.py) then takes all routes of a hostname, and returns a `LoadAssignment`:
 the endpoints and whole weights that istiod can express. The mirrors, the WorkloadEntries, the hop and the
 Service's status only read that result. docs/internals/architecture.md lists each rule with its function.

@@ -69,7 +69,7 @@ class AddressOwners:
     ) -> None:
         self._entries = given.ownership.first, given.entries.first
         self._mesh = given.mesh
-        self._can_hide = given.settings.mode.serves_ztunnels
+        self._can_hide = not given.settings.mode.has_istiod
         self._services = given.global_services.by_address
         self._own = given.own_addresses
         self._allocated = given.inputs.allocated

@@ -1,4 +1,4 @@
-"""Decides in all modes whether a peer gets the calls of a hostname, how many, and why (decision D60).
+"""Decides in both modes whether a peer gets the calls of a hostname, how many, and why (decision D60).
 
 Each cluster that has ready endpoints gets a health rank (ranks.py). Only the clusters of the best rank get
 new connections, so a hostname never loses its last path. Local endpoints always have the best rank. In one
@@ -90,19 +90,15 @@ class Routing:
         places: Places | None,
     ) -> None:
         self._distance = distance
-        self._has_envoys = given.settings.mode.istiod_serves_only_envoys
-        self._is_addon = given.settings.mode.has_mirrors
+        self._is_addon = given.settings.mode.has_istiod
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
         self._exports = exports
         self._steering = steering
         self._mixed = mixed
         self._hostnames = given.hostnames
-        self._is_usable = None if given.settings.mode.serves_ztunnels else istiod_has_ours
+        self._is_usable = istiod_has_ours if self._is_addon else None
         self.ranks = Ranks(engine, given.global_services, blocked if self._is_addon else None)
-        self._need_callers = engine.aggregate(
-            "peers that must see the caller", (given.global_services.guarded_imports,), _needs_caller
-        )
         self.waypoints = PeerWaypoints(engine, given, exports, steering) if self._is_addon else None
         self.ports = PortPlans(
             engine,
@@ -136,29 +132,8 @@ class Routing:
         return service is not None and service.has_waypoint
 
     def skips_waypoint(self, ctx: Context, service: str, key: str) -> bool:
-        """Return whether the waypoints of peers should take the calls of a name, in place of ours.
-
-        They do while ours is down. They also do while ours could only pass each request on to them, if
-        routes would then run twice, or policies would not see the caller.
-        """
-        own, info, names = (
-            self.local_state(ctx, service, key),
-            self._local_service(ctx, service, key),
-            self._global_services,
-        )
-        if own is not Reason.NO_ENDPOINTS or not self._has_envoys or info is None:
-            return own is Reason.WAYPOINT_DOWN
-        if not info.service.has_waypoint or not self.ranks.has(ctx, stand_in_key(key), range(FAILING)):
-            return False
-        objects = names.traffic.of(ctx, info, key.partition("/")[2])
-        backends = {each.host for route in objects for rule in route.rules for each in rule.backends}
-        if not all(self.is_idle(ctx, host) for host in sorted(backends)):
-            return False
-        if key == info.key:
-            return True
-        protection = ctx.get(names.protections.table, info.key)
-        names_callers = (protection and protection.names_callers) or ctx.get(self._need_callers, service)
-        return bool(backends or names_callers) and not any(each.leaves_ready_pods for each in objects)
+        """Return whether the waypoints of peers should take the calls of a name, because ours is down."""
+        return self.local_state(ctx, service, key) is Reason.WAYPOINT_DOWN
 
     def waypoint_routes(self, ctx: Context, service: str, key: str) -> dict[str, CallShare]:
         """Return each peer's route for the Service of a hostname's local waypoint, by link.
@@ -549,11 +524,6 @@ def fault_of(imported: Import) -> Reason | None:
     if not imported.is_direct and origin.gateway_health < origin.service_health == Health.FAILING:
         return Reason.WORKLOADS_UNREACHABLE
     return _REASON_OF_HEALTH.get(imported.health)
-
-
-def _needs_caller(key: tuple[str, str], imported: Import) -> list[tuple[str, int]]:
-    """Return the service with the count 1 if the peer's policies would fail behind a local waypoint."""
-    return [] if imported.pairing.behind_ours else [(key[1], 1)]
 
 
 def _imports_of(_ctx: Context, _key: str, steered: SteeringPlan) -> dict[tuple[str, str], bool]:

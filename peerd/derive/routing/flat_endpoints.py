@@ -67,7 +67,7 @@ class FlatEndpoints:
         self._gateways = given.gateways
         self._local_services = given.inputs.services
         self._routing = routing
-        self._is_addon = given.settings.mode.has_mirrors
+        self._is_addon = given.settings.mode.has_istiod
         self._created = engine.derive(
             "ages of links",
             given.gateways.remote,

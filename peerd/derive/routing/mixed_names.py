@@ -53,7 +53,7 @@ class MixedNames:
     def __init__(self, engine: Engine, given: GivenNames, steering: Collection[str, SteeringPolicy]) -> None:
         self._settings, self._hostnames = given.settings, given.hostnames.table
         self._names, self._steering = given.global_services, steering
-        self._is_addon = given.settings.mode.has_mirrors
+        self._is_addon = given.settings.mode.has_istiod
         own = engine.filter("names that may mix", (self._names.names,), lambda to: self._is_addon and to.own)
         self.requests = engine.derive(
             "requests to mix", own, self._request, joined=(steering, self._hostnames)
@@ -98,7 +98,7 @@ class MixedNames:
             return None
         instead = "call its ordinary name"
         if not (scoped.is_selected and scoped.reach.takeover):
-            instead = f"{how_to_share(self._settings.mode, scoped.diagnostics)}, and {instead}"
+            instead = f"{how_to_share(scoped.diagnostics)}, and {instead}"
         return MixingRequest(info, field, distribution, moves, self._obstacle(ctx, info, name.host), instead)
 
     def _obstacle(self, ctx: Context, info: ServiceInfo, host: str) -> MixingObstacle | None:

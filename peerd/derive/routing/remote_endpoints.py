@@ -14,7 +14,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.hop.links import HopLinks
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.port_order import capacity_of_port, port_groups
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing, with_ports
@@ -35,7 +35,6 @@ from peerd.model.address import (
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedPort, NetworkGateway, PortSet
 from peerd.model.hop import HOP_PORT, HopAddress
-from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, CallShare
@@ -184,8 +183,7 @@ class RemoteEndpoints:
     def __init__(
         self, engine: Engine, given: GivenNames, *, routing: Routing, stand_ins: StandIns, hop: HopLinks
     ) -> None:
-        self._beside_istiod = not given.settings.mode.serves_ztunnels
-        self._has_mirrors = given.settings.mode.has_mirrors
+        self._has_mirrors = given.settings.mode.has_istiod
         self._mesh = given.mesh
         self._global_services = given.global_services
         self._gateways = given.gateways
@@ -205,27 +203,6 @@ class RemoteEndpoints:
         # Problems are checked per peer, because all services of a peer have the same problems.
         origins = engine.aggregate("origins of imports", (given.global_services.offers,), _origin)
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)
-
-    def standbys(self, engine: Engine) -> Collection[str, Workload]:
-        """Return a Workload for each peer that is next in line for a steered name, for istiod's Envoys.
-
-        With outlier detection, they need somewhere to go. istiod gives all gateways the same priority, so the
-        standby gets the weight 1, and the peers that get calls share a million (istiod_weights.py).
-        """
-        joined = self._global_services.imports, self._global_services.taken_over
-        return engine.derive_many("standbys", self._routing.steered, self._standby, joined=joined)
-
-    def _standby(self, ctx: Context, key: tuple[str, str], _steered: object) -> dict[str, Workload]:
-        """Return one Workload of weight 1 for an import that is the next standby of a steered hostname."""
-        imported = ctx.same(self._global_services.imports)
-        if imported is None:
-            return {}
-        plans = ((name, ctx.get(self._routing.plans, name.service)) for name in self._names(ctx, imported))
-        names = [name for name, plan in plans if plan is not None and key[0] in plan.standbys]
-        usual = [to for to in self._behind_gateways(ctx, imported, USUAL, names).values() if to.services]
-        uid = remote_uid(imported, "reserve")  # the name of its WorkloadEntry depends on this word
-        # One is enough: istiod reads only the network, and finds the gateways itself.
-        return {uid: replace(usual[0], uid=uid, name=uid, locality=None, capacity=1)} if usual else {}
 
     def _workloads(self, ctx: Context, _key: tuple[str, str], imported: Import) -> dict[str, Workload]:
         """Return the Workloads of an import by uid. They list the hostnames whose calls the peer gets now."""
@@ -281,8 +258,6 @@ class RemoteEndpoints:
                 )
             elif not needs_gateway or self._gateways.for_calls(ctx, peer, network):
                 continue
-            elif network == mesh.network and self._beside_istiod and not self._has_mirrors:
-                problems.append(IstiodProblem.WaypointsNeedSplit(where, "spec.listeners", cluster))
             elif network == mesh.network:
                 problems.append(LinkProblem.WaypointsNeedGateway(where, "spec.listeners", cluster))
             else:

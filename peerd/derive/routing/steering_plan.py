@@ -38,7 +38,7 @@ class SteeringPlan(Record, frozen=True):
     routes: dict[str, ClusterRoute]  # of the candidates, by peer
     # It is not enough to leave clusters out. The endpoints need weights, and no preference may come first.
     weighted: bool
-    # The peers that are next in line, if all candidates are behind gateways (`RemoteEndpoints.standbys`).
+    # The peers that are next in line, if all candidates are behind gateways.
     standbys: frozenset[str] = frozenset()
     after_local: frozenset[str] = frozenset()  # the peers that are next in line, if we alone get calls
 

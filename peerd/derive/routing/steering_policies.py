@@ -48,7 +48,6 @@ class SteeringPolicies:
 
     def __init__(self, engine: Engine, given: GivenNames) -> None:
         self._cluster = given.settings.cluster_id
-        self._mode = given.settings.mode
         self._global_services = given.global_services
         # Few objects have the annotations. The filters keep the changes of all others away from the names.
         of_services = engine.derive(
@@ -194,7 +193,7 @@ class SteeringPolicies:
         policies = ctx.find(self._by_service, key)
         if not policies:
             scoped = ctx.get(self._global_services.scoped, key)
-            fix = how_to_share(self._mode, scoped.diagnostics if scoped else (), where.partition("/")[0])
+            fix = how_to_share(scoped.diagnostics if scoped else (), where.partition("/")[0])
             yield SteeringProblem.SteeringNotGlobal(where, steering.field, fix)
             return
         definitions = self._global_services.definitions

@@ -23,7 +23,7 @@ from peerd.derive.routing.waypoint_failover import StandIns
 
 
 class RoutingTables:
-    """Holds the collections of routing that all modes share: steering, routes, remote endpoints and draining.
+    """Holds what routing needs in both modes: steering, routes, remote endpoints and draining.
 
     *istiod_has_ours* says whether an istiod would give a global name the local endpoints of a service.
     """
@@ -55,10 +55,10 @@ class RoutingTables:
             istiod_has_ours=istiod_has_ours,
             blocked=self.outbound.blocked,
             distance=self.preferences.distance,
-            places=self.preferences.places if given.settings.mode.has_mirrors else None,
+            places=self.preferences.places if given.settings.mode.has_istiod else None,
         )
         calling_back = grants = None
-        if given.settings.mode.has_mirrors:
+        if given.settings.mode.has_istiod:
             walled = only_through_waypoint(engine, given, ends, exports)
             self.past = PastWaypoints(
                 engine, given, exports, hop.links.table, mixed=self.mixed.table, walled=walled

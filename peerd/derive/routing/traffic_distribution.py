@@ -50,7 +50,7 @@ class Preferences:
     """Reads the traffic distribution of each hostname. `zones` has the zones of the local nodes."""
 
     def __init__(self, engine: Engine, given: GivenNames, exports: Summaries, mixed: MixedNames) -> None:
-        self._mixed, self._has_mirrors = mixed, given.settings.mode.has_mirrors
+        self._mixed, self._has_mirrors = mixed, given.settings.mode.has_istiod
         self._names = given.global_services
         self._hostnames = given.hostnames.table
         self._namespaces = given.inputs.namespaces

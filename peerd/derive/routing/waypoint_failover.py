@@ -1,4 +1,4 @@
-"""Sends a hostname's calls to other clusters' waypoints while the local one is down or has no Pods to call.
+"""Sends a hostname's calls to other clusters' waypoints while the local one is down.
 
 The hostname then gets a stand-in as its waypoint: a Service whose endpoints are the peers that have a
 waypoint for it. ztunnel calls a waypoint on another network through that network's gateway. The hostname has
@@ -22,7 +22,7 @@ _PORTS = (Port(HBONE_PORT, HBONE_PORT),)
 class StandIns:
     """Keeps the `routes` of hostnames that skip the local waypoint, and the `services` that replace theirs.
 
-    *for_machines* has other versions of some global Services (outside.py). Beside an istiod there are no
+    *for_machines* has other versions of some global Services (outside.py). In mode addon there are no
     stand-in Services, because istiod serves the hostnames. *calling_back* has the links whose waypoint calls
     the local Pods.
     """
@@ -40,7 +40,7 @@ class StandIns:
         self._global_services = given.global_services
         self._routing = routing
         self._for_machines = for_machines
-        self._beside_istiod = not given.settings.mode.serves_ztunnels
+        self._is_addon = given.settings.mode.has_istiod
         with_waypoint = engine.filter(
             "services with a waypoint",
             (given.global_services.local_wire, given.global_services.wire),
@@ -65,7 +65,7 @@ class StandIns:
     def _services(self, ctx: Context, key: str, service: Service) -> dict[str, Service]:
         """Return a stand-in Service for the peers' waypoints, and the hostname's Service, which uses it."""
         stand_in = stand_in_key(key)
-        if self._beside_istiod or not self._routing.ranks.has(ctx, stand_in):
+        if self._is_addon or not self._routing.ranks.has(ctx, stand_in):
             return {}
         host = stand_in.partition("/")[2]
         waypoint = GatewayAddress(NamespacedHostname(service.namespace, host), HBONE_PORT)

@@ -44,7 +44,7 @@ class NameStatus:
         self._scope = IstiodScope(given)
         self._backends = backends
         self._rollouts = given.global_services.rollouts
-        self._grants = tables.past.grants if self._mode.has_mirrors else None
+        self._grants = tables.past.grants if self._mode.has_istiod else None
         self._unusual = routes
         self._obstacles = obstacles.table
         joined: tuple[Collection[str, Any], ...] = (
@@ -132,7 +132,7 @@ class NameStatus:
 
         Without a peer, that hostname may have no status of its own.
         """
-        scoped = ctx.get(self._scoped, service) if self._mode.has_mirrors and not is_narrow(service) else None
+        scoped = ctx.get(self._scoped, service) if self._mode.has_istiod and not is_narrow(service) else None
         if scoped is None or not scoped.reach.takeover or not self._scope.is_global(ctx, scoped.info):
             return ""
         return scoped.info.service.hostname

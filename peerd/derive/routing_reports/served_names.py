@@ -60,7 +60,7 @@ class ServedNames:
         self._hostnames = given.hostnames.table.values
         self._unusual = routes.values
         self._assignments = assignments
-        self._passages = tables.past.clusters.values if given.settings.mode.has_mirrors else {}
+        self._passages = tables.past.clusters.values if given.settings.mode.has_istiod else {}
         self._plans = tables.routing.plans.values
         self.troubles: Mapping[str, Trouble] | None = None
         """Set by a peerd with an API server, which remembers where calls went before."""

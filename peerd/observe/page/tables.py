@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter
 
-from peerd.derive.names.scope import sharing_label
+from peerd.derive.names.scope import SHARING_LABEL
 from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.limits import PAGE_NAMES, STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic, Level
@@ -125,7 +125,7 @@ def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
         if served is not None:
             rows.append(Row(verdicts.served_name(served)[0].level, key, key))
             room -= 1 + len(served.clusters)
-    command = f"kubectl label service NAME {sharing_label(snapshot.mode)}"
+    command = f"kubectl label service NAME {SHARING_LABEL}"
     empty = f"No Service is shared yet. To share one, run `{command}` in each cluster."
     return Table(
         "names",

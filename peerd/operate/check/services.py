@@ -7,7 +7,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from peerd.derive.names.clusterset import clusterset_host
-from peerd.derive.names.scope import sharing_label
+from peerd.derive.names.scope import SHARING_LABEL
 from peerd.explain.derived import details_of
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE
@@ -60,7 +60,7 @@ def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         findings += _forgotten_labels(here, mesh)
     if not shared and not findings:
         place = shlex.join(("--namespace", "NAMESPACE", "--context", here.context))
-        fix = f"kubectl label service NAME {sharing_label(here.mode)} {place}"
+        fix = f"kubectl label service NAME {SHARING_LABEL} {place}"
         yield only(Level.INFO, "no service is shared with other clusters yet", fix=fix)
         return
     names = Finding(
@@ -148,7 +148,7 @@ def _forgotten_labels(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
         if is_decided or tree.get("spec", {}).get("type") == "ExternalName":
             continue
         if peers := sorted({*details_of(tree).exporters, *sharers.get(key, ())}):
-            fix = here.kubectl("--namespace", namespace, "label", "service", name, sharing_label(here.mode))
+            fix = here.kubectl("--namespace", namespace, "label", "service", name, SHARING_LABEL)
             problem = CheckProblem.LabelMissing(f"Service/{key}", "metadata.labels", key, some(peers), fix)
             yield found(
                 problem,

@@ -2,14 +2,13 @@
 
 from collections.abc import Iterator, Sequence
 
-from peerd.derive.names.scope import is_global_by_rule, sharing_label
+from peerd.derive.names.scope import SHARING_LABEL, is_global_by_rule
 from peerd.derive.names.takeover_rules import sharing_rules
 from peerd.derive.objects.istiod_flags import COMPLIANCE_POLICY, ONLY_TLS_1_2, WITHOUT_TLS_1_3
 from peerd.kube.resources import ROOTS_CONFIG_MAP
 from peerd.model.keys import ISTIO_GLOBAL
 from peerd.model.kube.meta import LabelSelector
 from peerd.model.mesh import ScopeRule
-from peerd.model.mode import RunMode
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.install.running_istio import argument
 from peerd.operate.join.reach import variables_of
@@ -37,7 +36,7 @@ async def check(plan: Plan, site: Site) -> None:
     rules = site.istio.mesh.service_scope_configs
     if rules and not sharing_rules(rules):  # the manual of 0.7.0 led to this
         notes.append(
-            f"the label {sharing_label(RunMode.ADDON)} SHARES NOTHING, because the rules for takeovers have"
+            f"the label {SHARING_LABEL} SHARES NOTHING, because the rules for takeovers have"
             f" replaced Istio's own rule. Add {_with_usual_rule(site)}"
         )
     elif is_first_run:
@@ -101,7 +100,7 @@ def _mesh_volume(deployment: Tree) -> Tree | None:
 
 def _unusual_rules(site: Site) -> Iterator[str]:
     rules = [rule for rule in site.istio.mesh.service_scope_configs if rule.scope == "GLOBAL"]
-    field, label = "meshConfig.serviceScopeConfigs", sharing_label(RunMode.ADDON)
+    field, label = "meshConfig.serviceScopeConfigs", SHARING_LABEL
     if is_global_by_rule({}, {}, rules):
         yield f"by {field}, Services WITHOUT ANY LABEL are global, so the other clusters can call them"
     elif rules and not any(rule.services_selector.matches(_LABEL) for rule in rules):

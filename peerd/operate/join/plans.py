@@ -3,9 +3,8 @@
 from collections.abc import Sequence
 from itertools import permutations
 
-from peerd.derive.names.scope import sharing_label
+from peerd.derive.names.scope import SHARING_LABEL
 from peerd.kube.resources import SECRET
-from peerd.model.mode import RunMode
 from peerd.operate.clusters import peerd_command
 from peerd.operate.join import (
     access,
@@ -146,7 +145,7 @@ async def _next_steps(plan: Plan, sites: Sequence[Site], files: Sequence[CardPee
         return [status]
     if not mesh_settings.label_shares(sites):
         return ["label a Service in each cluster as meshConfig.serviceScopeConfigs asks", status]
-    label = f"{first.tools.kubectl} --namespace NAMESPACE label service NAME {sharing_label(RunMode.ADDON)}"
+    label = f"{first.tools.kubectl} --namespace NAMESPACE label service NAME {SHARING_LABEL}"
     return [f"label a Service in each cluster, as with `{label}`, and call it by its ordinary name", status]
 
 
