@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test quick test-newest test-browser test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real smoke gate gate-standalone kind-up kind-down game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
+.PHONY: help install demo test quick test-newest test-release test-browser test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real smoke gate gate-standalone kind-up kind-down game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -67,6 +67,10 @@ layers: $(STAMP)
 
 test-newest: $(STAMP)  ## start what users install, on each Python here, with the newest versions that pip picks
 	PEERD_TEST_NEWEST=1 $(BIN)/pytest tests/e2e/test_packages.py
+
+test-release: $(STAMP)  ## sign a release with a test key, and read its SBOM; needs syft and cosign: IMAGE=docker-archive:peerd.tar
+	$(if $(IMAGE),,$(error IMAGE must name an image that was built from this checkout))
+	PEERD_TEST_RELEASE_IMAGE=$(IMAGE) $(BIN)/pytest tests/e2e/test_signed_release.py
 
 test-browser: $(STAMP)  ## open every view of the dashboard in Chromium, in every state of a peer and a path
 	PEERD_TEST_BROWSER=1 $(BIN)/pytest tests/integration/test_dashboard_states.py
@@ -256,7 +260,7 @@ lock:  ## write the versions and hashes that the image installs
 	$(LOCK) pyproject.toml --extra aws --constraint requirements.txt --output-file image/requirements.txt && \
 	echo setuptools | $(LOCK) - --output-file image/build-requirements.txt
 
-release:  ## build wheel, sdist, charts, the list of dependencies and checksums into dist/ (docs/internals/releasing.md)
+release:  ## build wheel, sdist, charts and checksums into dist/; IMAGE=… adds its SBOM, SIGNING_KEY=… a signature (docs/internals/releasing.md)
 	@command -v helm >/dev/null || $(MAKE) --no-print-directory install helm
 	@HELM=$$(command -v helm || $(BIN)/python -c 'from tests.support.helm.build import built; print(built() / "helm")') \
 		PYTHON=$(PYTHON) .ci/release

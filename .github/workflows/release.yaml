@@ -26,6 +26,7 @@ jobs:
     permissions:
       contents: write
       packages: write
+      id-token: write # for Sigstore
     env:
       TAG: ${{ github.ref_name }}
     steps:
@@ -37,6 +38,8 @@ jobs:
           python-version: "3.11"
       - uses: docker/setup-qemu-action@v4
       - uses: docker/setup-buildx-action@v4
+      - uses: sigstore/cosign-installer@v4.0.0
+      - uses: anchore/sbom-action/download-syft@v0
       - name: Name the registry, in lower case
         run: echo "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >> "$GITHUB_ENV"
       - run: make release
@@ -56,7 +59,13 @@ jobs:
       - name: Publish the image
         run: >-
           docker buildx build --platform linux/amd64,linux/arm64 --tag "$REGISTRY/peerd:${TAG#v}"
-          --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --push .
+          --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --push
+          --metadata-file "$RUNNER_TEMP/image.json" .
+      - name: Sign the image, add its SBOMs, and sign the checksums
+        run: |
+          image=$REGISTRY/peerd@$(jq --raw-output '."containerimage.digest"' "$RUNNER_TEMP/image.json")
+          cosign sign --yes "$image"
+          IMAGE=$image PLATFORMS="linux/amd64 linux/arm64" SIGNING_KEY=keyless .ci/sign dist
       - name: Publish the charts
         run: for chart in dist/*.tgz; do helm push "$chart" "oci://$REGISTRY/charts"; done
       # This comes last, so that a release never names an image or a chart that is missing.

@@ -126,6 +126,7 @@ RUN_BY = {
     ("docs/platform/istio-releases.md", "Delay istiod's readiness"): "tests/real/joined/game_day/stage.py",
     ("docs/platform/emergency-stop.md", "Stop"): "tests/real/joined/test_emergency_stop.py",
     ("docs/platform/emergency-stop.md", "Go back"): "tests/real/joined/test_emergency_stop.py",
+    ("docs/platform/verify.md", "Check the files"): "tests/e2e/test_signed_release.py",
     ("docs/platform/gitops.md", "Generate the objects"): "tests/integration/test_gitops.py",
     ("docs/optional/trust-domains.md", "Add a trust domain later"): "tests/real/test_trust_domains.py",
     ("docs/optional/trust-domains.md", "A root for each cluster"): "tests/e2e/test_real_trust_domains.py",
