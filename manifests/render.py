@@ -4,7 +4,7 @@
 
 The roles, the service account and the CRDs are written by hand. The chart gets copies of the roles and the
 CRDs, because Flux drops symbolic links. Everything else in the base is the chart's output for its default
-values, without helm's own labels.
+values, without helm's own labels. In the chart's schema, the settings are generated.
 """
 
 import sys
@@ -15,6 +15,7 @@ from typing import Any
 import yaml
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
+from manifests import settings_schema
 from tests.support.helm import template
 
 HERE = Path(__file__).parent
@@ -52,6 +53,12 @@ def copies() -> dict[str, str]:
     }
 
 
+def schema() -> dict[str, str]:
+    """Return the content of the chart's schema, by path."""
+    name = "charts/peerd/values.schema.json"
+    return {name: settings_schema.updated((HERE / name).read_text())}
+
+
 def rendered() -> dict[str, str]:
     """Return the content of each generated file of the base, by path."""
     values = {"uninstall": {"hook": False}}
@@ -78,7 +85,7 @@ def _labels(tree: dict[str, Any]) -> Iterator[dict[str, str]]:
 def main() -> int:
     """Write the files. With `--check`, only compare them."""
     stale = []
-    for files in (copies, rendered):  # the chart needs its copies to render
+    for files in (copies, schema, rendered):  # the chart needs its copies to render
         for name, content in files().items():
             path = HERE / name
             if "--check" not in sys.argv[1:]:

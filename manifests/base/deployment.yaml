@@ -5,11 +5,11 @@ metadata:
   name: peerd
   namespace: istio-system
   labels:
-    app.kubernetes.io/name: peerd
+    app: istiod
     app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
     app.kubernetes.io/version: 0.12.0
-    app: istiod
     istio.io/rev: default
 spec:
   replicas: 2
@@ -24,13 +24,13 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: peerd
+        app: istiod
         app.kubernetes.io/instance: peerd
+        app.kubernetes.io/name: peerd
         app.kubernetes.io/part-of: peerd
         app.kubernetes.io/version: 0.12.0
-        app: istiod
-        istio.io/rev: default
         istio.io/dataplane-mode: none
+        istio.io/rev: default
         sidecar.istio.io/inject: 'false'
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state
@@ -41,10 +41,10 @@ spec:
       priorityClassName: system-cluster-critical
       terminationGracePeriodSeconds: 30
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -103,10 +103,10 @@ spec:
             memory: 768Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: state
           mountPath: /var/lib/peerd

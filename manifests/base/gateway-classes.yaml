@@ -4,8 +4,8 @@ kind: GatewayClass
 metadata:
   name: istio-eastwest
   labels:
-    app.kubernetes.io/name: peerd
     app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
     app.kubernetes.io/version: 0.12.0
 spec:
@@ -17,8 +17,8 @@ kind: GatewayClass
 metadata:
   name: istio-remote
   labels:
-    app.kubernetes.io/name: peerd
     app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
     app.kubernetes.io/version: 0.12.0
 spec:

@@ -5,8 +5,8 @@ metadata:
   name: peerd
   namespace: istio-system
   labels:
-    app.kubernetes.io/name: peerd
     app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
     app.kubernetes.io/version: 0.12.0
 spec:

@@ -5,11 +5,11 @@ metadata:
   name: istiod
   namespace: istio-system
   labels:
-    app.kubernetes.io/name: peerd
+    app: istiod
     app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
     app.kubernetes.io/version: 0.12.0
-    app: istiod
     istio.io/rev: default
 spec:
   selector:

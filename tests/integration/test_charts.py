@@ -136,8 +136,8 @@ def test_the_schema_allows_unknown_keys_only_in_kubernetes_and_istio_objects():
     closed = {".".join(path) for path in _closed(schema)}
     groups = {name for name, value in PEERD.items() if isinstance(value, dict)}
     assert groups - closed == {
-        "affinity", "inventories", "meshConfig", "nodeSelector", "podAnnotations", "podLabels", "resources",
-        "settings",
+        "affinity", "commonLabels", "inventories", "meshConfig", "nodeSelector", "podAnnotations",
+        "podLabels", "podSecurityContext", "resources", "securityContext",
     }  # fmt: skip
 
 
@@ -286,7 +286,7 @@ def test_the_schema_lists_options_without_a_chart_value_as_settings():
         arguments(template("peerd", with_values({"mode": "addon", "size": "xlarge"}), namespace=SYSTEM))
     )
     known = {setting.name for setting in SETTINGS if setting.field not in own}
-    assert set(schema["properties"]["settings"]["propertyNames"]["enum"]) == known
+    assert set(schema["properties"]["settings"]["properties"]) == known
 
 
 @pytest.mark.parametrize(

@@ -35,6 +35,8 @@ image:
   repository: peerd
   # Empty: the chart's appVersion.
   tag: ""
+  # Such as sha256:0f3a…. It pins the image of peerd and of the gateways' companion, whatever the tag says.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -95,6 +97,15 @@ rights:
 
 # Run as user 65532. Set it to false where the platform assigns user ids, as OpenShift does.
 fixedUser: true
+# Fields that replace those of the chart in the security context of its Pods, and in that of their containers.
+podSecurityContext: {}
+securityContext: {}
+
+# More environment variables of peerd, as in a Pod: [{name: HTTPS_PROXY, value: ...}]. peerd's own options belong in settings.
+extraEnv: []
+
+# Labels of all objects and Pods of this chart. They cannot replace the chart's own.
+commonLabels: {}
 
 serviceAccount:
   annotations: {}

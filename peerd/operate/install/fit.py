@@ -25,7 +25,8 @@ def image_in(values: Mapping[str, Any]) -> str:
     image = values.get("peerd", {}).get("image")
     if not isinstance(image, Mapping) or "repository" not in image:
         return ""
-    return f"{image['repository']}:{image.get('tag', '')}".rstrip(":")
+    tagged = f"{image['repository']}:{image.get('tag', '')}".rstrip(":")
+    return f"{tagged}@{image['digest']}" if image.get("digest") else tagged
 
 
 def release_of(image: str) -> Version:

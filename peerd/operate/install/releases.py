@@ -175,17 +175,22 @@ class _Plan:
         if wanted.trusted_domains is not None:
             values["trustedDomains"] = list(wanted.trusted_domains)
         if wanted.image:
-            name, _, tag = wanted.image.rpartition(":")
-            has_tag = bool(name) and "/" not in tag  # otherwise a colon comes before the registry's port
-            values["image"] = (
-                {"repository": name, "tag": tag} if has_tag else {"repository": wanted.image, "tag": ""}
-            )
+            values["image"] = self._image()
         if wanted.pull_secrets:
             values["imagePullSecrets"] = [{"name": name} for name in wanted.pull_secrets]
         if self._nodes != wanted.namespace:
             values["settings"] = {"trusted-ztunnel-accounts": f"{self._nodes}/ztunnel"}
         scale = {"replicas": self._scale.replicas, "size": self._scale.size, **self._user}
         return self._ours("peerd", "The control plane", values, scale)
+
+    def _image(self) -> Values:
+        tagged, _, digest = self._wanted.image.partition("@")
+        name, _, tag = tagged.rpartition(":")
+        has_tag = bool(name) and "/" not in tag  # otherwise a colon comes before the registry's port
+        image = {"repository": name, "tag": tag} if has_tag else {"repository": tagged, "tag": ""}
+        # An upgrade keeps old values, and the digest of the last image would win over the new tag.
+        is_outdated = _has_digest(self._kept) and not _has_digest(self._wanted.values)
+        return image | {"digest": digest} if digest or is_outdated else image
 
     def peering(self) -> Release:
         """Return the release of the chart `peering`.
@@ -219,6 +224,13 @@ class _Plan:
         self.problems += _contradictions(f"values.{release}", own, fixed)
         defaults = with_defaults(self._kept.get(release, {}), defaults)
         return with_defaults(fixed, with_defaults(own, defaults))
+
+
+def _has_digest(values: Mapping[str, Any]) -> bool:
+    place: Any = values
+    for key in ("peerd", "image", "digest"):
+        place = place.get(key) if isinstance(place, Mapping) else None
+    return bool(place)
 
 
 def with_defaults(first: Mapping[str, Any], second: Mapping[str, Any]) -> Values:

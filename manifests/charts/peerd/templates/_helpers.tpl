@@ -24,7 +24,7 @@ app.kubernetes.io/name: peerd
 app.kubernetes.io/instance: {{ include "peerd.name" . }}
 {{- end }}
 
-{{- define "peerd.labels" -}}
+{{- define "peerd.ownLabels" -}}
 {{ include "peerd.selector" . }}
 app.kubernetes.io/part-of: peerd
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -33,8 +33,33 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." }}
 {{- end }}
 
+{{/* Takes the context and an object's further labels. These win over ours, and ours over commonLabels. */}}
+{{- define "peerd.labelsWith" -}}
+{{- $own := include "peerd.ownLabels" (first .) | fromYaml }}
+{{- mergeOverwrite (dict) ((first .).Values.commonLabels | default dict) $own (last . | default dict) | toYaml }}
+{{- end }}
+
+{{- define "peerd.labels" -}}
+{{ include "peerd.labelsWith" (list . dict) }}
+{{- end }}
+
+{{/* istioctl and Kiali look for these labels. */}}
+{{- define "peerd.istiodLabels" -}}
+{{- if include "peerd.standalone" . }}
+app: istiod
+istio.io/rev: {{ .Values.revision | default "default" | quote }}
+{{- end }}
+{{- end }}
+
 {{- define "peerd.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- $image := .Values.image }}
+{{- $tag := $image.tag | default (ternary .Chart.AppVersion "" (empty $image.digest)) }}
+{{- $image.repository }}{{ with $tag }}:{{ . }}{{ end }}{{ with $image.digest }}@{{ . }}{{ end }}
+{{- end }}
+
+{{/* The value of a setting, as peerd reads it. */}}
+{{- define "peerd.setting" -}}
+{{ if kindIs "slice" . }}{{ join "," . }}{{ else if kindIs "bool" . }}{{ ternary "on" "off" . }}{{ else }}{{ . }}{{ end }}
 {{- end }}
 
 {{/* A file with a role. Helm reads a missing file as empty, and peerd would have no rights. */}}
@@ -43,22 +68,19 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- end }}
 
 {{- define "peerd.podSecurity" -}}
-runAsNonRoot: true
+{{- $fields := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
 {{- /* With --reuse-values, an upgrade from an older chart has no value fixedUser. */}}
 {{- if ne (toString .Values.fixedUser) "false" }}
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
+{{- range list "runAsUser" "runAsGroup" "fsGroup" }}{{ $_ := set $fields . 65532 }}{{ end }}
 {{- end }}
-seccompProfile:
-  type: RuntimeDefault
+{{- range $name, $value := .Values.podSecurityContext }}{{ $_ := set $fields $name $value }}{{ end }}
+{{- toYaml $fields }}
 {{- end }}
 
 {{- define "peerd.containerSecurity" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities:
-  drop: [ALL]
+{{- $fields := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- range $name, $value := .Values.securityContext }}{{ $_ := set $fields $name $value }}{{ end }}
+{{- toYaml $fields }}
 {{- end }}
 
 {{- define "peerd.resources" -}}

@@ -4,17 +4,14 @@
 {{- $asksCa := or .Values.caAddress (not (include "peerd.standalone" .)) }}
 {{- $xdsSecret := and .Values.caAddress (include "peerd.servesZtunnels" .) (.Values.xdsSecret | default "istiod-tls") }}
 {{- $evictable := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
+{{- $asIstiod := include "peerd.istiodLabels" . | fromYaml }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ include "peerd.name" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "peerd.labels" . | nindent 4 }}
-    {{- if include "peerd.standalone" . }}
-    app: istiod
-    istio.io/rev: {{ .Values.revision | default "default" }}
-    {{- end }}
+    {{- include "peerd.labelsWith" (list . $asIstiod) | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
   # An old replica stops only after a new one is ready, so that ztunnels can reconnect.
@@ -28,17 +25,9 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "peerd.labels" . | nindent 8 }}
-        {{- if include "peerd.standalone" . }}
-        app: istiod # real istioctl looks for it
-        istio.io/rev: {{ .Values.revision | default "default" }}
-        {{- end }}
-        # The control plane's own connections stay outside the mesh.
-        istio.io/dataplane-mode: none
-        sidecar.istio.io/inject: "false"
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- /* The control plane's own connections stay outside the mesh. */}}
+        {{- $outside := dict "istio.io/dataplane-mode" "none" "sidecar.istio.io/inject" "false" }}
+        {{- include "peerd.labelsWith" (list . (mergeOverwrite $outside $asIstiod (.Values.podLabels | default dict))) | nindent 8 }}
       annotations:
         {{- if not (hasKey (.Values.podAnnotations | default dict) $evictable) }}
         # Otherwise the cluster autoscaler would keep this Pod's node, because the volume is on its disk.
@@ -113,7 +102,7 @@ spec:
             - --kiali-addr=127.0.0.1:8080 # a port-forward reaches it
             {{- end }}
             {{- range $option, $value := .Values.settings }}
-            - --{{ $option }}={{ if kindIs "slice" $value }}{{ join "," $value }}{{ else if kindIs "bool" $value }}{{ ternary "on" "off" $value }}{{ else }}{{ $value }}{{ end }}
+            - {{ print "--" $option "=" (include "peerd.setting" $value) | quote }}
             {{- end }}
           env:
             - name: POD_NAME
@@ -131,6 +120,9 @@ spec:
             {{- if $awsSecret }}
             - {name: AWS_SHARED_CREDENTIALS_FILE, value: /var/run/secrets/aws/credentials}
             - {name: AWS_CONFIG_FILE, value: /var/run/secrets/aws/config}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
             - {name: xds, containerPort: 15012}

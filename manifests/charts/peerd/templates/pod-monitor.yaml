@@ -5,10 +5,7 @@ metadata:
   name: {{ include "peerd.name" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "peerd.labels" . | nindent 4 }}
-    {{- with .Values.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "peerd.labelsWith" (list . .Values.podMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:

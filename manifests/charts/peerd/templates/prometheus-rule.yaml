@@ -6,10 +6,7 @@ metadata:
   name: {{ include "peerd.name" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "peerd.labels" . | nindent 4 }}
-    {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "peerd.labelsWith" (list . .Values.prometheusRule.labels) | nindent 4 }}
 spec:
   {{- $runbook := printf "runbook_url: %s" ($docs | empty | ternary "" (printf "%s/" $docs)) }}
   {{- .Files.Get "files/alerts.yaml" | replace "runbook_url: " $runbook | nindent 2 }}

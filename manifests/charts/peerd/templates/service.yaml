@@ -9,11 +9,7 @@ metadata:
   {{- end }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "peerd.labels" . | nindent 4 }}
-    {{- if include "peerd.standalone" . }}
-    app: istiod
-    istio.io/rev: {{ .Values.revision | default "default" }}
-    {{- end }}
+    {{- include "peerd.labelsWith" (list . (include "peerd.istiodLabels" . | fromYaml)) | nindent 4 }}
 spec:
   selector:
     {{- include "peerd.selector" . | nindent 4 }}

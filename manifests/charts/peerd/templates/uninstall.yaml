@@ -73,10 +73,8 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: peerd-uninstall
-        app.kubernetes.io/part-of: peerd
-        istio.io/dataplane-mode: none
-        sidecar.istio.io/inject: "false"
+        {{- $labels := dict "app.kubernetes.io/name" "peerd-uninstall" "istio.io/dataplane-mode" "none" "sidecar.istio.io/inject" "false" }}
+        {{- include "peerd.labelsWith" (list . $labels) | nindent 8 }}
     spec:
       serviceAccountName: {{ $name }}
       restartPolicy: Never
