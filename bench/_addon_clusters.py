@@ -21,7 +21,6 @@ from bench.peering import GATEWAY
 from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.identity.ca_create import load_root
 from peerd.model.mirror_secret import mirror_secret
-from peerd.model.mode import RunMode
 from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer
 from tests.support.builders.kube_objects import HTTP, SYSTEM, namespace, pod, service
@@ -33,7 +32,7 @@ PODS_OF_A_SERVICE = 5
 _PODS_OF_A_NODE = 49  # the Pods of a Service land in several zones
 NAMESPACE_SIZE = 50  # Services. istiod compares each Pod with all Services of its namespace
 _BY_KUBERNETES = {"endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io"}
-_FLAGS = installed_flags(RunMode.ADDON)
+_FLAGS = installed_flags()
 
 Kinds = Sequence[Sequence[Tree]]
 """Objects, grouped by kind in the order of their creation."""

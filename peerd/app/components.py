@@ -83,7 +83,7 @@ class Components:
         self.store = ResourceStore(
             (AUTHORIZATION, ADDRESS, *self.gateways.types),
             self.instance,
-            sends_addresses=config.mode.serves_ztunnels,
+            sends_addresses=not config.mode.has_istiod,
         )
         self.world = World(derivation_settings(config))
         budget = WorkBudget(lambda: self.paths.slow_links())  # noqa: PLW0108 (the paths are made later)
@@ -129,7 +129,7 @@ class Components:
             probe_failover=config.follows_probes,
             emit=self.pipeline.submit,
             changed=self._path_changed,
-            silenced=self._dead_connections.note_silence if config.mode.has_mirrors else None,
+            silenced=self._dead_connections.note_silence if config.mode.has_istiod else None,
         )
         self.mirrors = self._build_mirrors(permit)
         if publishing is not None:
@@ -189,7 +189,7 @@ class Components:
         return self._tables[-1]
 
     def _build_mirrors(self, permit: Permit) -> Mirrors | None:
-        if self.parts.kube is None or not self.config.mode.has_mirrors:
+        if self.parts.kube is None or not self.config.mode.has_istiod:
             return None
         return Mirrors(
             self.config,
@@ -213,7 +213,7 @@ class Components:
             lambda: self.trust_domain,
             revocations,
             active=bool(self.config.gateway_addr),
-            balances_envoys=self.config.mode.has_mirrors,
+            balances_envoys=self.config.mode.has_istiod,
         )
 
     def _for_gateways(self, commit: Commit) -> Iterator[ResourceChange]:

@@ -96,7 +96,6 @@ class Identity:
                 clock=parts.clock,
                 permit=permit,
                 ztunnels=config.ztunnels,
-                with_istiod=config.mode.has_istiod,
             )
         self.machines = Machines()
         self.authorisation = Authorisation(config.ztunnels, config.system_namespace, self.machines.has)
@@ -124,7 +123,7 @@ class Identity:
             is_machine=self.machines.has,
         )
         self._misdirected = Misdirected(config, self.authenticate, self.authorisation, parts.clock)
-        is_mounted = self.ca is None and config.mode.serves_ztunnels
+        is_mounted = self.ca is None and not config.mode.has_istiod
         self._xds_certificate = XdsCertificate(config, parts.clock) if is_mounted else None
         if self.ca is not None:
             holders = self.certificates.holders
@@ -206,9 +205,8 @@ class Identity:
                 lifetime=lifetime,
                 behind=behind,
             )
-            signs = self.ca is not None and self._config.mode.serves_all_ztunnels
             self._last_trust = msgspec.structs.replace(
-                trust, listed=listed, signs=signs, standalone=not self._config.mode.has_istiod
+                trust, listed=listed, signs=self.ca is not None, standalone=not self._config.mode.has_istiod
             )
         return self._last_trust
 

@@ -9,7 +9,7 @@ from peerd.model.forms import ConfigError
 from peerd.transport.address import split_address
 
 _ALWAYS = ("http-addr", "peer-addr", "gateway-addr", "mirror-addr")
-_FOR_ZTUNNELS = ("xds-addr", "insecure-plaintext-addr")  # unused in mode beside
+_FOR_ZTUNNELS = ("xds-addr", "insecure-plaintext-addr")  # unused in mode addon
 
 _PROBLEMS = {
     errno.EADDRINUSE: (
@@ -52,7 +52,7 @@ def check_clash(config: ServeConfig, name: str) -> None:
 
 
 def _needed(config: ServeConfig) -> list[str]:
-    names = _FOR_ZTUNNELS + _ALWAYS if config.mode.serves_ztunnels else _ALWAYS
+    names = _ALWAYS if config.mode.has_istiod else _FOR_ZTUNNELS + _ALWAYS
     return [name for name in names if _address(config, name)]
 
 

@@ -45,7 +45,7 @@ class OwnCluster:
             self.flags_known.set()
         self.flags: IstiodFlags | None = None
         """The flags of the istiod that runs beside peerd; None until they are known."""
-        self._istiods = IstiodWatch(kube.server, config.revision, config.mode, self._set_flags)
+        self._istiods = IstiodWatch(kube.server, config.revision, self._set_flags)
         self.publishing = Publishing(config, kube.transport, clock=parts.clock, source=parts.random)
         self.entries = GeneratedEntries(
             self.publishing.writer,
@@ -99,7 +99,6 @@ class OwnCluster:
             self.entries.allow_imports(SERVICE_IMPORT.kind in self._kube.installed)
             if mirrors is not None:
                 mirrors.follow_istiods(self.flags)
-                self.entries.mirrors_taken(mirrors.untaken_links())
                 problems.replace("mirrors", tuple(mirrors.problems()))
             if self.flags_known.is_set():
                 self.entries.delete_unused(

@@ -68,7 +68,7 @@ class Peerd(Components):
         self.pipeline.submit(self.federation.restore())
         self._renewals.restore()
         self._run(self.pipeline.run())
-        if self.config.mode.has_mirrors:
+        if self.config.mode.has_istiod:
             self._run(self._rollouts.run())
             self._run(self._dead_connections.run())
         self._follow_objects()
@@ -93,7 +93,7 @@ class Peerd(Components):
         }
         if self.config.kiali_addr:
             bound |= await self._serve_kiali(access)
-        if self.config.mode.serves_ztunnels:
+        if not self.config.mode.has_istiod:
             handlers = {
                 **self.ads.handlers,
                 CREATE_CERTIFICATE_METHOD: self.identity.certificate_handler(),

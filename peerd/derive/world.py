@@ -218,7 +218,7 @@ class World:
             protections=Protections(engine, given, hostnames),
         )
         self._report(entries.diagnostics, hostnames.diagnostics, allocations.diagnostics, *names.diagnostics)
-        # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
+        # In mode addon, istiod allocates the addresses (decision D28).
         if not settings.mode.has_istiod:
             self._commit_as("wanted_hosts", engine.union("wanted hosts", names.wanted, entries.wanted))
         return GivenNames(
@@ -445,7 +445,7 @@ class World:
         engine = self.engine
         self._commit_as("federation", status.table)
         self._commit_as("generated", *generation.tables)
-        self._commit_as("takeovers", generation.takeovers)
+        self._commit_as("takeovers", self.global_services.takeovers)
         self._report(*generation.diagnostics)
         if given.settings.mode.has_istiod:
             callers = SidecarCallers(engine, given, workloads=given.workloads)

@@ -30,7 +30,7 @@ def choose(
     service: Service, endpoints: list[Workload], caller: Workload, share: Fraction, home: View
 ) -> Chosen:
     """Divide *share* among *endpoints*. In mode addon, peerd has said what each cluster gets."""
-    decided = home.served.shares if home.served.mode.has_mirrors else ()
+    decided = home.served.shares if home.served.mode.has_istiod else ()
     idle = {to.cluster for to in decided if to.link and (not to.called or to.reason == Reason.FARTHER)}
     endpoints = [endpoint for endpoint in endpoints if endpoint.cluster_id not in idle]
     clusters = {endpoint.cluster_id for endpoint in endpoints}
@@ -68,7 +68,7 @@ def passes_waypoint(caller: Caller, service: Service, home: View, far: View) -> 
     pods = (pod for address in far.records.waypoints(service) for pod in waypoint.pods(far, None, address))
     granted = dict(far.served.granted_clusters).get(service.hostname)  # an older peerd has only problems
     return passes_dead_waypoint(home, far) or (
-        far.served.mode.has_mirrors
+        far.served.mode.has_istiod
         and any(share.cluster == home.cluster for share in far.served.shares)
         and (granted is None or home.cluster in granted)
         and all(home.cluster not in each.clusters for each in in_series)

@@ -49,10 +49,10 @@ def clusters_step(service: Service, port: int, chosen: Mapping[str, Chosen], hom
         reason, text = (
             (Reason.SERVING.value, Reason.SERVING.text) if known is None else (known.reason, known.text)
         )
-        names_scopes = reason == Reason.FARTHER and cluster in offered and not home.served.mode.has_mirrors
+        names_scopes = reason == Reason.FARTHER and cluster in offered and not home.served.mode.has_istiod
         if not share and (reason == Reason.SERVING or names_scopes):
             reason, text = Reason.NO_ENDPOINTS.value, Reason.NO_ENDPOINTS.text
-            if cluster in offered and (scopes or home.served.mode.has_mirrors):
+            if cluster in offered and (scopes or home.served.mode.has_istiod):
                 reason = Reason.FARTHER.value
                 text = f"stands by, because the name prefers the caller's {scopes or 'zone'}"
         if not share and reason == Reason.LOSSY:  # it gets no step of its own
@@ -119,14 +119,14 @@ def takes_local_hop(endpoint: Workload, caller: Workload, home: View) -> bool:
 def _hop_obstacle(caller: Workload, home: View) -> str:
     if behind_ztunnel(caller):
         return ""
-    return home.served.hop_obstacle if home.served.mode.has_mirrors else "istiod configures the caller"
+    return home.served.hop_obstacle if home.served.mode.has_istiod else "istiod configures the caller"
 
 
 def _local_hop(endpoint: Workload, caller: Workload, home: View) -> str:
     replicas, behind = home.records.hop(endpoint)
     if not behind:
         return ""
-    is_addon = home.served.mode.has_mirrors
+    is_addon = home.served.mode.has_istiod
     if obstacle := _hop_obstacle(caller, home):
         return f"; it takes no local hop, because {obstacle}"
     if not replicas:

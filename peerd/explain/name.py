@@ -51,7 +51,7 @@ def resolve(call: Call, home: View) -> Service | list[Workload] | None:
 def _is_allocated_by_istiod(service: Service, home: View) -> bool:
     """In mode addon, peerd's records lack the addresses of ServiceEntries."""
     is_of_service = is_ordinary(service.hostname, home) and home.service_object(service) is not None
-    return home.served.mode.has_mirrors and not is_of_service
+    return home.served.mode.has_istiod and not is_of_service
 
 
 def is_headless(service: Service, home: View) -> bool:
@@ -79,7 +79,7 @@ def _pod_of_peer(call: Call, home: View) -> Step | None:
     name, ready = _pods_of_headless(call, home)
     of_peers = (each for each in ready if each.uid.startswith("autogenflat."))
     pod = next((each for each in of_peers if pod_name(each.uid) == name), None)
-    if pod is None or not home.served.mode.has_mirrors:
+    if pod is None or not home.served.mode.has_istiod:
         return None
     text = f"{call.host} is a Pod in {pod.cluster_id}. Sidecars resolve this name, but no ztunnel up to 1.31"
     return home.step(StepKind.NAME, Result.UNKNOWN, text, "use a newer ztunnel, or the Pod's global name")
@@ -317,7 +317,7 @@ def _not_imported(call: Call, home: View, far: View) -> Cause:
         return cause
     if link is None and not home.from_objects:
         fix = f"run `peerd multicluster link --from {home.context} --to {far.context}`"
-        if home.served.mode.has_mirrors and far.served.mode.has_mirrors:
+        if home.served.mode.has_istiod and far.served.mode.has_istiod:
             fix = f"run `peerd join --contexts {home.context},{far.context} --link-joined`"
         return f"{home.cluster} has no link to {far.cluster}, which exports it", fix
     if link is not None and link.state != "live":

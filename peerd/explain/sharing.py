@@ -44,7 +44,7 @@ def spans_clusters(service: Service, home: View) -> bool:
     shares, tree = home.served.shares, home.service_object(service)
     if any(share.link for share in shares) or home.is_global(service.hostname):
         return True
-    if tree is None or not home.served.mode.shares_ordinary_names:
+    if tree is None:
         return bool(shares)
     problems = _problems(tree, home)
     if (NameProblem.GlobalNamesOff.code, SCOPE.field) in {(found.code, found.field) for found in problems}:
@@ -70,8 +70,6 @@ def stays_here(service: Service, home: View, others: Iterable[View]) -> Cause | 
     if not details_of(tree).exporters and not any(far.service_object(service) for far in others):
         return None
     text = f"Service {service.namespace}/{service.name} in {home.cluster} does not span clusters"
-    if not home.served.mode.shares_ordinary_names:
-        return text, f"call its global name {service.name}.{service.namespace}.{home.served.global_domain}"
     problems = _problems(tree, home)
     if obstacle := label_obstacle(problems):
         text += f" ({obstacle.field}: {obstacle.message})"

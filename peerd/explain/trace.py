@@ -259,11 +259,9 @@ class _Trace:
         return [] if passes else clusters
 
     def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Step]:
-        """Istiod gives an ordinary name the endpoints of other clusters only while it has none here."""
         if addon.passes_dead_waypoint(view, self._home) and (ours := self._home.same(service)):
             return self._to_own(self._home, msgspec.structs.replace(proxy, address=None), ours, share)
-        is_istiods = view.served.mode.istiod_serves_only_envoys and name.is_ordinary(service.hostname, view)
-        if view is not self._home or (is_istiods and any(map(view.owns, view.records.ready(service)))):
+        if view is not self._home:
             return self._to_own(view, proxy, service, share)
         if step := waypoint.only_local(proxy.workload, service, view, share):
             return chain(

@@ -33,7 +33,7 @@ def only_local(pod: Workload, service: Service, view: View, share: Fraction) -> 
     gateway_class = dig(view.objects.get("Gateway", pod.namespace, name), "spec", "gatewayClassName")
     if controller_of_gateway(gateway_class or "") is not AGENTGATEWAY:
         return None
-    has_mirrored_peers = view.served.mode.has_mirrors and any(to.link for to in view.served.shares)
+    has_mirrored_peers = view.served.mode.has_istiod and any(to.link for to in view.served.shares)
     if not (routed(service, view).others if view.from_objects else has_mirrored_peers):
         return None
     key = f"{pod.namespace}/{name}"

@@ -141,11 +141,6 @@ class Mirrors:
         """Record the versions of the running istiods, which decide the workarounds for the Secret."""
         self._reconciler.versions = istiod_versions(flags)
 
-    def untaken_links(self) -> frozenset[str]:
-        """Return the keys of the links whose mirror not all istiods have synced."""
-        taken = (links for name, links in self._links.items() if self._reconciler.is_taken(name))
-        return frozenset(self._mirrors).difference(*taken)
-
     def problems(self) -> Iterator[Diagnostic]:
         """Yield a problem for each istiod that needs a restart, and each link whose mirror stays unread."""
         namespace, noted = self._config.system_namespace, self.secret.metadata.annotations.get(TO_RESTART, "")

@@ -636,7 +636,7 @@ class ServeConfig(Record, frozen=True):
 
     def __post_init__(self) -> None:
         msgspec.structs.force_setattr(self, "mode", RunMode(self.mode))
-        if self.global_names != "on" and not self.mode.has_mirrors:
+        if self.global_names != "on" and not self.mode.has_istiod:
             problem = f"mode {self.mode} needs global names"
             raise forms.ConfigError(
                 "--global-names", self.global_names, problem, "remove it, or use --mode addon"
@@ -650,7 +650,7 @@ class ServeConfig(Record, frozen=True):
     @property
     def external_ca(self) -> str:
         """The address of the CA that signs peerd's certificate; empty if peerd is the CA."""
-        if self.ca_addr or self.mode.serves_ztunnels:
+        if self.ca_addr or not self.mode.has_istiod:
             return self.ca_addr
         return self.istiod_addr or self.gateway_ca
 

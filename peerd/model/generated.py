@@ -98,8 +98,7 @@ class IstiodFlags(Record, frozen=True):
     where: str = ""  # the object or setting that a diagnostic names if `safe` is false
     flag: str = ""  # the environment variable of istiod that is wrong; empty if unknown
     warnings: tuple[Diagnostic, ...] = ()  # of wrong flags that leave the entries safe
-    # In mode split those of our revision. In mode addon those of all revisions, because all read the mirrors.
-    istiods: tuple[Istiod, ...] = ()
+    istiods: tuple[Istiod, ...] = ()  # of all revisions, because all read the mirrors
 
 
 def istiod_versions(flags: IstiodFlags | None) -> list[tuple[int, ...]]:

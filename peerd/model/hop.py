@@ -45,7 +45,7 @@ def is_hop(gateway: GatewayAddress) -> bool:
 
 
 class HopAddress(GatewayAddress, frozen=True):
-    """What ztunnels get in place of the address `direct`. In mode split, Envoys still call that one."""
+    """What ztunnels get in place of the address `direct`."""
 
     direct: GatewayAddress
 

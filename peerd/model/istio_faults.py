@@ -91,11 +91,7 @@ FAULTS = (
     Fault(_up_to(1, 25), "its ztunnel cannot call other networks"),
     Fault(_up_to(1, 26), "its ztunnel breaks calls to other networks that carry large frames"),
     Fault(_up_to(1, 29), f"its ztunnel lacks features ({RELEASES_PAGE})"),
-    Fault(
-        _up_to(1, 29, 1),
-        "waypoints can confuse two global names",
-        modes=tuple(mode for mode in RunMode if mode.istiod_is_multi_network),
-    ),
+    Fault(_up_to(1, 29, 1), "waypoints can confuse two global names", modes=_ADDON),
     INGRESS_SKIPS_WAYPOINT,
     IGNORES_LATE_CLUSTERS,
     READY_TOO_EARLY,

@@ -41,7 +41,7 @@ class OwnTraffic:
         self._config = config
         self._clock = clock
         self._source: Prometheus | ZtunnelCounters | _Uncountable | None = None
-        if config.counts_traffic and not config.mode.serves_ztunnels and config.id_at_ca != config.cluster_id:
+        if config.counts_traffic and config.mode.has_istiod and config.id_at_ca != config.cluster_id:
             self._source = _Uncountable(config, clock)
         elif config.counts_traffic and config.prometheus_url:
             self._source = Prometheus(

@@ -32,7 +32,7 @@ def missing_ztunnels(pods: Iterable[PodFacts], snapshot: Snapshot) -> tuple[Miss
             ztunnels[pod.node] = pod
         elif namespace == snapshot.system_namespace:
             replicas += snapshot.identity.endswith(f"/ns/{namespace}/sa/{pod.service_account}")
-    sees_all = replicas <= 1 and snapshot.mode.serves_all_ztunnels and not snapshot.not_ready
+    sees_all = replicas <= 1 and not snapshot.mode.has_istiod and not snapshot.not_ready
     connected = {stream.node for stream in snapshot.streams}
     missing = []
     for node in sorted(in_mesh.keys() - connected):

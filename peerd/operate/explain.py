@@ -20,7 +20,6 @@ from peerd.kube.resources import Resource, resource_of
 from peerd.model import forms
 from peerd.model.kube import kinds
 from peerd.model.kube.attached import ATTACHED_KINDS
-from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.resource import DecodeError
 from peerd.operate.clusters import Cluster
@@ -227,7 +226,7 @@ async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:
         except (PageError, msgspec.ValidationError, DecodeError) as error:
             problem = explain_error(error)
         else:
-            return "istiod serves the ztunnels" if view.served.mode is RunMode.BESIDE else view
+            return view
     return with_emergency_stop(problem, replicas)
 
 

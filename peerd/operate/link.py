@@ -26,7 +26,6 @@ from peerd.operate.trust import (
     Addition,
     Consent,
     check_consent,
-    check_policies,
     of_card,
     of_overview,
     plan_addition,
@@ -116,8 +115,6 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     additions = plan_trust(side, of_card(card), consent)
     if far_side is not None and consent != Consent():
         additions += plan_trust(far_side, of_overview(side.overview), consent)
-    for addition in additions:
-        await check_policies(addition)
     card, present = await _gateway_and_link(side, card, wanted.namespace, far_side)
     if present is not None and present.automatic:
         raise NotDoneError(
@@ -183,7 +180,7 @@ async def _gateway_and_link(
         nearest = await describe(far_side.cluster, far_side.overview, present.namespace)
         if nearest.gateway.namespace == present.namespace:
             return nearest, present
-    is_kept = side.overview.mode.serves_ztunnels or present.automatic
+    is_kept = present.automatic or not side.overview.mode.has_istiod
     return card, present if is_kept else None
 
 
@@ -204,7 +201,7 @@ def choose_namespace(side: Side, card: Card, wanted: str) -> str:
             f'cluster "{side.name}": links work only in {", ".join(trusted)}; use one of these, or add'
             f" {namespace} to gateways.trustedNamespaces in the values of the chart peerd"
         )
-    if namespace != card.gateway.namespace and not side.overview.mode.serves_ztunnels:
+    if namespace != card.gateway.namespace and side.overview.mode.has_istiod:
         theirs = card.gateway.namespace
         fix = f"add {theirs} to gateways.trustedNamespaces of the chart peerd"
         if theirs in trusted:

@@ -152,7 +152,7 @@ def problem_of(tree: Tree, needed: Iterable[str] = _CONDITIONS) -> str:
     for name in ("Accepted", *needed):
         condition = by_type.get(name)
         if condition is None:
-            if name != "Accepted":  # Accepted may be missing, because in mode `beside` istiod writes it
+            if name != "Accepted":  # Accepted may be missing, because in mode addon istiod writes it
                 return f"{name} is not known yet; does peerd run there?"
         elif condition["status"] != "True":
             return f"{name} is {condition['status']}: {condition['message'] or condition['reason']}"

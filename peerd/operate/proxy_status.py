@@ -97,7 +97,7 @@ async def read_clients(cluster: Cluster) -> list[Client]:
     clients = [
         client(row, replica.name, now) for replica, page in zip(replicas, pages, strict=True) for row in page
     ]
-    if not overview.mode.serves_all_ztunnels:
+    if overview.mode.has_istiod:
         return clients
     names = {each.name for each in clients}
     expected = await expected_ztunnels(

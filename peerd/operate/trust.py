@@ -4,19 +4,12 @@ import re
 from collections.abc import Collection
 from hashlib import sha256
 
-import msgspec
 from cryptography import x509
 
-from peerd.derive.policy.conditions import conditions_of
-from peerd.derive.policy.several_uris import change_against_gap
 from peerd.identity.pem import PemError, read_certificates, write_certificates
-from peerd.kube.base import ApiError
-from peerd.kube.resources import CONFIG_MAP, resource_of
+from peerd.kube.resources import CONFIG_MAP
 from peerd.model import forms
 from peerd.model.keys import DOMAIN_LABEL
-from peerd.model.kube.istio import AuthorizationPolicy
-from peerd.model.kube.kinds import AUTHORIZATION_POLICY
-from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.model.trust_domains import NAME_KEY, ROOTS_KEY
 from peerd.operate.apply import apply
@@ -98,36 +91,6 @@ def plan_trust(side: Side, other: Stranger, consent: Consent) -> tuple[Addition,
         Addition(side, domain, key, _manifest(here.system_namespace, domain, root))
         for key, root in wanted.items()
     )
-
-
-async def check_policies(addition: Addition) -> None:
-    """Check the policies before a trust domain is added.
-
-    Raises NotDoneError if the cluster's first placeholder would make peerd close a Service.
-    """
-    side, here = addition.side, addition.side.overview
-    own = {here.trust_domain}
-    is_first = addition.trust_domain not in own and all(
-        each.name in own for each in here.trusted_domains or ()
-    )
-    if not is_first or here.ca_address or not RunMode(here.mode).istiod_serves_only_envoys:
-        return
-    try:
-        trees = await side.cluster.client.list(resource_of(AUTHORIZATION_POLICY))
-    except ApiError:
-        return  # linking does not need this permission, and peerd lets no refused caller pass
-    changes = [
-        f"\n  AuthorizationPolicy {policy.key}: {each.field}: {change}"
-        for policy in msgspec.convert(trees, list[AuthorizationPolicy])
-        if policy.spec.references
-        for each in conditions_of(policy)
-        if (change := change_against_gap(each, own, {*own, addition.trust_domain}))
-    ]
-    if changes:
-        raise NotDoneError(
-            f'cluster "{side.name}": with {addition.trust_domain} in its list, waypoints would admit'
-            f" callers that these policies refuse; correct them first:{''.join(changes)}"
-        )
 
 
 def _what_is_missing(side: Side, other: Stranger, *, shares_root: bool) -> str:

@@ -138,7 +138,7 @@ class Uninstall:
         The chart's Job may list only the Secret of its own revision. Without *deployment*, all go.
         """
         fields = deployment and f"metadata.name={mirror_secret(deployment.partition('-')[2])}"
-        find = partial(self._list, empty_on={FORBIDDEN})  # the roles of other modes lack this right
+        find = partial(self._list, empty_on={FORBIDDEN})  # the roles of mode standalone lack this right
         for tree in await find(SECRET, self._namespace, labels=f"{MIRRORS_LABEL}=true", fields=fields):
             await self._delete(SECRET, tree)
 

@@ -143,10 +143,6 @@ class GeneratedEntries(Allocator):
                 self._emitted[changed] = current
                 yield TakeoverChange(changed, current)
 
-    def mirrors_taken(self, untaken_links: frozenset[str]) -> None:
-        """Say which links' mirrors istiod has not taken yet. Call it before each `delete_unused`."""
-        self._objects.mirrors_taken(untaken_links)
-
     def delete_unused(self, unknown: frozenset[str], unsynced: frozenset[str] = frozenset()) -> None:
         """Delete objects that derivation does not need. Call it periodically after the first derivation.
 

@@ -6,6 +6,7 @@ from typing import Any
 from peerd.kube.turns import Turn, Urgency
 from peerd.model.generated import DETOUR_PREFIX, LOCAL_WEIGHT_PREFIX, GeneratedServiceEntry
 from peerd.model.keys import (
+    AUTO_ALLOCATE,
     ENTRY_CLUSTER,
     ENTRY_CLUSTERS,
     ENTRY_GATEWAY,
@@ -40,6 +41,11 @@ class Facts(Record, frozen=True):
     def topics(self) -> tuple[Hashable, ...]:
         """What a ServiceEntry and its endpoints have in common."""
         return self.selector or self.labels
+
+    @property
+    def defines_no_name(self) -> bool:
+        """Whether a ServiceEntry only adds endpoints to a name that another object defines."""
+        return (AUTO_ALLOCATE, "false") in self.labels
 
     def is_harmful(self, wanted: "Facts") -> bool:
         """Whether the object leads calls where the *wanted* one would not."""
@@ -83,15 +89,15 @@ def facts_of(tree: Mapping[str, Any]) -> Facts:
     )
 
 
-def turn_of(key: str, live: Facts | None, wanted: Facts | None, peer: str, *, is_leftover: bool) -> Turn:
-    """Return the place of a write among those that wait. A leftover leads calls only where a mirror does."""
+def turn_of(key: str, live: Facts | None, wanted: Facts | None, peer: str) -> Turn:
+    """Return the place of a write among those that wait."""
     is_endpoint, is_local = key.startswith("WorkloadEntry/"), f"/{LOCAL_WEIGHT_PREFIX}" in key
     if is_local and wanted is None:
         return Turn(Urgency.IMMEDIATE, topics=(), removes=True)
     topics = () if wanted is None else wanted.topics
     if live is None or not (is_endpoint or key.startswith("ServiceEntry/")):
         return Turn(Urgency.USUAL, peer, topics)
-    is_harmful = not is_leftover and (wanted is None or live.is_harmful(wanted))
+    is_harmful = wanted is None or live.is_harmful(wanted)
     removes = is_endpoint and (wanted is None or set(wanted.labels) < set(live.labels))
     if is_local or (is_endpoint and not is_harmful and topics == live.topics):
         topics = ()  # no deletion needs to wait for the new weight of another endpoint

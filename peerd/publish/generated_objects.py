@@ -42,7 +42,6 @@ from peerd.model.problems.process import ProcessProblem
 from peerd.publish.entry_addresses import EntryAddresses
 from peerd.publish.generated_dependents import Dependents
 from peerd.publish.generated_facts import Facts, facts_of, keep, turn_of
-from peerd.publish.generated_handover import Handover
 from peerd.publish.generated_manifests import (
     RESOURCES,
     detour_status,
@@ -87,17 +86,14 @@ class GeneratedObjects:
         self._detours: dict[str, GeneratedServiceEntry] = {}  # by the key that the entry's detour would have
         self._quota = Quota()
         self._addresses = EntryAddresses(system_namespace)
-        self._handover = Handover(self._wanted, self._live)
         self._second = SecondEntries(self._wanted, self._live)
         self._spares = SpareEntries(self._wanted, self._live)
         self.dependents = Dependents(self._wanted, self._live, self._detours, self._names)
-        self._has_news = False  # for the handover
 
     # -- what is wanted ----------------------------------------------------------------------------------
 
     def update(self, changes: Iterable[tuple[str, Generated | None]]) -> None:
         changed = dict(changes)
-        self._has_news |= bool(changed)
         for key, generated in changed.items():  # before the old entry is forgotten
             if isinstance(generated, GeneratedServiceEntry):
                 self._addresses.follow_move(key, generated)
@@ -129,20 +125,13 @@ class GeneratedObjects:
             self._request(key)
 
     def update_mirrors(self, commit: Commit) -> None:
-        """Receive what the mirrors show. Call it before `update`."""
-        self._handover.update(commit.mirrored)
-        self._has_news |= bool(commit.mirrored or commit.mirrors)
+        """Receive which peers the mirrors avoid. Call it before `update`."""
         if commit.mirrors:
             avoided = {link for link, mirror in commit.mirrors if mirror is not None and mirror.is_avoided}
             self._avoided = self._avoided.difference(dict(commit.mirrors)) | avoided
             for key, live in self._live.items() if avoided else ():
                 if live.gateway in avoided and key not in self._wanted:
                     self._request(key)
-
-    def mirrors_taken(self, untaken: frozenset[str]) -> None:
-        """Receive the links whose mirrors istiod has not taken. The next `start` acts on them."""
-        self._has_news |= untaken != self._handover.untaken
-        self._handover.untaken = untaken
 
     def update_takeovers(self, changes: Iterable[tuple[str, Takeover | None]]) -> None:
         """Receive takeovers that outlive their Services (`Commit.takeovers`, decision D23)."""
@@ -199,7 +188,7 @@ class GeneratedObjects:
                 continue
             key = f"{change.kind}/{change.key}"
             ref = ref_of(key)
-            live, is_new, self._has_news = None, key not in self._live, True
+            live = None
             if change.object is None:
                 self._live.pop(key, None)
                 if key not in self._wanted:
@@ -207,11 +196,6 @@ class GeneratedObjects:
                     self._addresses.forget(key)
             else:
                 self._live[key] = facts_of(change.object)
-                if is_new and key not in self._ever_wanted:
-                    self._handover.inherit(key)
-                elif key in self._wanted and self._handover.is_behind_link(key):
-                    self._handover.inherit(key)
-                    self._writer.forget(ref)
                 meta = change.object["metadata"]
                 live = LiveObject(
                     meta.get("uid", ""), meta.get("resourceVersion", ""), change.object, applied=True
@@ -238,17 +222,10 @@ class GeneratedObjects:
         """
         if self._started:
             silent, unsynced = silent & self._silent, unsynced & self._unsynced
-        else:
-            for key in self._live:
-                self._handover.inherit(key)
         has_changed = not self._started or (silent, unsynced) != (self._silent, self._unsynced)
         self._started, self._silent, self._unsynced = True, silent, unsynced
-        if has_changed or self._has_news:
-            self._has_news = False
-            keys = self._handover.release((silent | unsynced) - self._avoided, self._avoided)
-            if has_changed:  # existing objects first, because they count against the quota in any case
-                keys = [*sorted(self._live), *sorted(self._wanted.keys() - self._live.keys())]
-            for key in keys:
+        if has_changed:  # existing objects first, because they count against the quota in any case
+            for key in (*sorted(self._live), *sorted(self._wanted.keys() - self._live.keys())):
                 self._request(key)
 
     def write_postponed(self, now: float) -> None:
@@ -280,7 +257,7 @@ class GeneratedObjects:
             self._request(key)
 
     def _request(self, key: str) -> None:
-        if self._started and key not in self._handover.held and not self._spares.must_wait(key):
+        if self._started and not self._spares.must_wait(key):
             self._ensure(key)
             self._check_open(key)
 
@@ -297,7 +274,7 @@ class GeneratedObjects:
         self.left_open.pop(key, None)
         if live is not None and isinstance(wanted, GeneratedServiceEntry):
             live = msgspec.structs.replace(live, service=wanted.service)
-        elif live is not None and (self._may_be_wanted(key, "") or self._handover.only_selects(key)):
+        elif live is not None and (self._may_be_wanted(key, "") or live.defines_no_name):
             live = None
         if live is not None and live.is_left_open(self._entries_of(live.service)):
             self.left_open[key] = live
@@ -357,9 +334,7 @@ class GeneratedObjects:
         return () if name is None else name.clusters
 
     def _turn(self, key: str, wanted: Facts | None) -> Turn:
-        live = self._live.get(key)
-        is_leftover = live is not None and key not in self._ever_wanted and self._handover.is_harmless(key)
-        return turn_of(key, live, wanted, self._quota.cluster_of(key), is_leftover=is_leftover)
+        return turn_of(key, self._live.get(key), wanted, self._quota.cluster_of(key))
 
     def _has_closed_name(self, service: str) -> bool:
         """Return whether any name of a service is closed.
@@ -389,7 +364,7 @@ class GeneratedObjects:
     def _may_be_wanted(self, key: str, gateway: str) -> bool:
         if f"/{LOCAL_WEIGHT_PREFIX}" in key:
             return False  # its Pod may no longer be ready
-        if gateway in self._avoided or (key not in self._ever_wanted and self._handover.only_selects(key)):
+        if gateway in self._avoided:
             return False
         unheard = self._silent if key in self._ever_wanted else self._silent | self._unsynced
         return gateway in unheard if gateway else bool(unheard)

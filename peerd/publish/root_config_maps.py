@@ -3,9 +3,8 @@
 If the CA has a revocation list, ConfigMap `istio-ca-crl` holds it. That ConfigMap stays when the list is
 removed, because an old list is better than none.
 
-A standalone peerd overwrites other roots that an istiod left behind. In the modes split and both, peerd
-leaves alone every ConfigMap that istiod has written, because istiod would revert each change at once. The two
-differ even with the same Secret: istiod copies the file byte by byte, and sees a change a minute later.
+peerd overwrites other roots that an istiod has written. It leaves istiod's copy of the same certificates,
+although the text may differ: both run for a moment when a cluster changes its mode.
 """
 
 import asyncio
@@ -44,10 +43,6 @@ _LABELS = {GENERATED_LABEL: GENERATED_VALUE, "istio.io/config": "true"}
 _PARALLEL_WRITES = {False: 32, True: 8}  # key False: first attempts; key True: retries
 _PERMIT_SECONDS = 1.0  # the pause between two checks of the permit
 _ISTIOD = "pilot-discovery"  # its name in managedFields
-_ISTIOD_DIFFERS = (
-    "istiod writes this ConfigMap, and has other roots than peerd. It sees a change of the Secret cacerts"
-    " within two minutes if ISTIO_MULTIROOT_MESH is true; otherwise restart it"
-)
 
 _Data = dict[str, str]
 
@@ -75,12 +70,10 @@ class RootConfigMaps:
         clock: Clock,
         permit: Permit,
         ztunnels: Iterable[str] = (),
-        with_istiod: bool = False,
     ) -> None:
         """*ztunnels* are accounts, as `namespace/account`. They need the roots even in kube-system."""
         needed = {server.namespace, *(each.partition("/")[0] for each in ztunnels)}
         self._ignored = _IGNORED_NAMESPACES - needed
-        self._with_istiod = with_istiod
         self._server = server
         self._client = KubeClient(server.transport)
         self._clock = clock
@@ -89,7 +82,6 @@ class RootConfigMaps:
         self._wanted: dict[str, _Data] = {}  # by name of the ConfigMap
         self._live: dict[ObjectKey, _Data] = {}
         self._of_istiod: set[ObjectKey] = set()
-        self._other_roots: set[ObjectKey] = set()  # those of istiod whose roots are not ours
         self._listed: set[str] = set()  # ConfigMap names whose initial list is complete
         self._due: dict[ObjectKey, None] = {}
         self._busy: set[ObjectKey] = set()  # ConfigMaps that are being written or wait for a retry
@@ -118,7 +110,6 @@ class RootConfigMaps:
             gone = change.object is None or bool(change.object.metadata.deletion_timestamp)
             if gone or name in self._ignored:
                 self._namespaces.discard(name)
-                self._other_roots.discard(ObjectKey(name, ROOTS_CONFIG_MAP))
             else:
                 self._namespaces.add(name)
                 for config_map in self._wanted:
@@ -134,7 +125,7 @@ class RootConfigMaps:
     def behind(self) -> bool:
         """Whether any ConfigMap still has outdated roots. ConfigMaps that do not exist yet are ignored."""
         wanted = self._wanted.get(ROOTS_CONFIG_MAP)
-        return bool(self._other_roots) or any(
+        return any(
             key.name == ROOTS_CONFIG_MAP and self._live.get(key, wanted) != wanted
             for key in chain(self._due, self._busy)
         )
@@ -169,14 +160,7 @@ class RootConfigMaps:
     def _compare(self, key: ObjectKey) -> None:
         wanted = self._wanted.get(key.name)
         known = key.name in self._listed and key.namespace in self._namespaces
-        is_right = wanted is None or not known or self._holds(key, wanted)
-        if not is_right and self._leaves(key) and key.name == ROOTS_CONFIG_MAP:
-            if not self._other_roots:
-                log.warning("root_not_written", config_map=str(key), reason=_ISTIOD_DIFFERS)
-            self._other_roots.add(key)
-        else:
-            self._other_roots.discard(key)
-        if is_right or self._leaves(key):
+        if wanted is None or not known or self._holds(key, wanted):
             self._due.pop(key, None)
             self._failures.pop(key, None)
         elif key not in self._busy:
@@ -188,9 +172,6 @@ class RootConfigMaps:
         if key.name == ROOTS_CONFIG_MAP and key in self._of_istiod:
             return _certificates(self._live[key].get(ROOTS_KEY, "")) == _certificates(wanted[ROOTS_KEY])
         return self._live.get(key) == wanted
-
-    def _leaves(self, key: ObjectKey) -> bool:
-        return self._with_istiod and key in self._of_istiod
 
     # -- writing -----------------------------------------------------------------------------------------
 
@@ -260,8 +241,7 @@ class RootConfigMaps:
         }
         await self._client.apply(CONFIG_MAP, manifest, manager=FIELD_MANAGER)
         self.written += 1
-        if not self._leaves(key):  # istiod's change may have come before our answer
-            self._live[key] = wanted
+        self._live[key] = wanted
 
 
 @lru_cache(maxsize=4)

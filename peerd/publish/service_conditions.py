@@ -181,7 +181,7 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         cluster=cluster,
         hosts=_hosts(names),
         exporters=max((each.clusters for each in names), key=len),
-        routed_host=name.host if name.mode.has_mirrors or _is_ordinary(name) else "",
+        routed_host=name.host if name.mode.has_istiod or name.is_local else "",
         called=name.called,
         called_here=name.here and bool(name.others),
         steered=bool(name.steered_by),
@@ -200,11 +200,7 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
 
 def _main(names: Sequence[FederatedName]) -> FederatedName | None:
     """Return the name that `Routed` describes. If the ordinary one is shared, callers use that."""
-    return _worst(filter(_is_ordinary, names)) or _worst(names)
-
-
-def _is_ordinary(name: FederatedName) -> bool:
-    return name.is_local and name.mode.describes_ordinary_name
+    return _worst(name for name in names if name.is_local) or _worst(names)
 
 
 def _worst(names: Iterable[FederatedName]) -> FederatedName | None:

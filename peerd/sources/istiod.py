@@ -13,7 +13,6 @@ from peerd.model.config import ServeConfig
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import Deployment
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.mode import RunMode
 
 _EXPLICIT = {
     "right": IstiodFlags(True),
@@ -33,12 +32,9 @@ class IstiodWatch(Handler):
     A Deployment that cannot be decoded is ignored.
     """
 
-    def __init__(
-        self, server: WatchedServer, revision: str, mode: RunMode, changed: Callable[[IstiodFlags], None]
-    ) -> None:
+    def __init__(self, server: WatchedServer, revision: str, changed: Callable[[IstiodFlags], None]) -> None:
         self._server = server
         self._revision = revision
-        self._mode = mode
         self._changed = changed
         self._deployments: dict[ObjectKey, Deployment] = {}
         self._complete = False
@@ -77,13 +73,7 @@ class IstiodWatch(Handler):
     def _update(self) -> None:
         if not self._complete:
             return
-        flags = istiod_flags(
-            self._deployments.values(),
-            namespace=self._server.namespace,
-            revision=self._revision,
-            mode=self._mode,
-            before=self.flags,
-        )
+        flags = istiod_flags(self._deployments.values(), namespace=self._server.namespace, before=self.flags)
         serving = serving_revision(self._deployments.values(), self._revision)
         if (flags, serving) != (self.flags, self.serving):
             self.flags, self.serving = flags, serving

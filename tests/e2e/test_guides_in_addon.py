@@ -10,7 +10,6 @@ import pytest
 
 from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.identity import ca_create
-from peerd.model.mode import RunMode
 from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace
 from tests.support.fakes.istiod_stand_in import Istiod
 from tests.support.fakes.mirror_reader import MirrorReader
@@ -31,7 +30,7 @@ async def _prepared(stack, name, api, root, issuer):
     api.admin.create(kube_object("ConfigMap", "istio", SYSTEM, data={"mesh": PROFILE}))
     cluster = BesideCluster(name, api, root / name, issuer)
     cluster.istiod = Istiod(api, root / f"istiod-{name}", issuer, name)
-    await cluster.istiod.start(dict(installed_flags(RunMode.ADDON)))
+    await cluster.istiod.start(dict(installed_flags()))
     stack.push_async_callback(cluster.istiod.stop)
     stack.push_async_callback(cluster.close)
     await cluster.prepare()

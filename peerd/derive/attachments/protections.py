@@ -109,8 +109,6 @@ class Protections:
 
     def misjudged(self, info: ServiceInfo, groups: list[PolicyGroup]) -> list[tuple[set[int], Diagnostic]]:
         """Return the problems of calls through the gateway, with the ports that each closes; most first."""
-        if not self._settings.mode.waypoints_know_names:
-            return []
         return sorted(misjudged_ports(info, ATTACHED_FIELD, groups), key=lambda each: -len(each[0]))
 
     def _protection(self, ctx: Context, _key: str, info: ServiceInfo) -> OwnProtection | None:
@@ -155,9 +153,9 @@ class Protections:
     def _names_waypoint(self, info: ServiceInfo, conditions: Iterable[Condition]) -> bool:
         """Return whether a rule lists our waypoint. Peers' waypoints have that identity, whoever calls them.
 
-        Only mode addon leads equal waypoints past ours. In the others, such a rule is how they are admitted.
+        Only mode addon leads equal waypoints past ours. In standalone, such a rule admits them.
         """
-        waypoints = info.waypoints if self._settings.mode.has_mirrors else ()
+        waypoints = info.waypoints if self._settings.mode.has_istiod else ()
         endings = [f"/{to.namespace}{part}{to.service_account}" for to in waypoints for part in ("/", "/sa/")]
         values = (f"/{value}".removesuffix(",*") for each in conditions for value in each.values)
         return any(value.endswith(tuple(endings)) for value in values)

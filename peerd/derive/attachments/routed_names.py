@@ -48,7 +48,7 @@ class RoutedNames:
         self._traffic = traffic
         self.with_waypoint = engine.filter(
             "shared services with a waypoint",
-            (scoped,) if mode.has_mirrors else (),
+            (scoped,) if mode.has_istiod else (),
             lambda each: each.info.service.has_waypoint,
         )
         services = engine.derive("routed services", self.with_waypoint, self._service)

@@ -274,7 +274,7 @@ class WaypointPairs:
 
         Only in mode addon can a gateway refuse single waypoints.
         """
-        if not parents or not self._settings.mode.has_mirrors:
+        if not parents or not self._settings.mode.has_istiod:
             return parents
         backend, own, foreign = ctx.get(self.table, key), [], []
         shared = set(() if backend is None else backend.identities)

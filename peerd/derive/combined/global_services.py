@@ -88,8 +88,7 @@ class GlobalServices:
         allocations: Collection[str, Allocation],
         protections: Protections,
     ) -> None:
-        self._beside_istiod = not given.settings.mode.serves_ztunnels
-        self._istiod_balances = given.settings.mode.has_mirrors
+        self._is_addon = given.settings.mode.has_istiod
         self._settings = given.settings
         self._mesh = given.mesh
         self._hostnames = hostnames
@@ -290,7 +289,7 @@ class GlobalServices:
         default = "PreferNetwork"
         if name.host == self.local_host(name.name, name.namespace):
             policy = self._takeovers.policy(ctx, f"{name.namespace}/{name.name}")
-            if policy.by_rule or self._istiod_balances:
+            if policy.by_rule or self._is_addon:
                 return "Any"  # as istiod serves it
             default = "PreferNetwork" if policy.requested else "Any"
         return name.distribution if is_distribution(name.distribution) else default
@@ -344,11 +343,11 @@ class GlobalServices:
     def _service(self, ctx: Context, _key: str, name: GlobalName) -> WireService | None:
         """Return the Service of a global name, once its addresses are recorded (decision D28)."""
         allocation = ctx.get(self._allocations, name.host)
-        if allocation is None and self._beside_istiod:
+        if allocation is None and self._is_addon:
             allocation = Allocation(b"", b"")  # istiod allocates the address and serves the name
         if allocation is None or self._is_defined_here(ctx):
             return None
-        if self._beside_istiod and self._is_service_entry(ctx, name):
+        if self._is_addon and self._is_service_entry(ctx, name):
             return None
         network = self._mesh.of(ctx).network
         service = global_service(
@@ -357,7 +356,7 @@ class GlobalServices:
         return closed_service(service) if ctx.same(self.closed.names) and name.own else service
 
     def _wanted(self, ctx: Context, _key: str, name: GlobalName) -> dict[str, str]:
-        if self._beside_istiod or self._is_defined_here(ctx):
+        if self._is_addon or self._is_defined_here(ctx):
             return {}
         if self._is_service_entry(ctx, name) and ctx.get(self._allocations, name.host) is None:
             return {}

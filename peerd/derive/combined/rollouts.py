@@ -87,7 +87,7 @@ class Rollouts:
     def _compare(
         self, ctx: Context, key: str, imports: tuple[Import, ...]
     ) -> dict[RolloutKey, WaypointComparison]:
-        has_grants = self._settings.mode.has_mirrors and self._settings.sends_digests
+        has_grants = self._settings.mode.has_istiod and self._settings.sends_digests
         scoped = ctx.get(self._scoped, key) if has_grants else None
         if scoped is None or scoped.definition is None:
             return {}

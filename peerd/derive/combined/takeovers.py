@@ -52,7 +52,6 @@ class Takeovers:
         imports: Collection[tuple[str, str], Import],
     ) -> None:
         self._settings = given.settings
-        self._beside_istiod = not given.settings.mode.serves_ztunnels
         self._istiod_scope = IstiodScope(given)
         self._hostnames = hostnames
         self._scoped = scoped
@@ -114,13 +113,13 @@ class Takeovers:
     def _can_have_peers(self, ctx: Context, own: ServiceInfo) -> bool:
         """Return whether a local host name can get the endpoints of peers.
 
-        The host of a user's ServiceEntry never can. In mode beside, a Service gets no identities (D25).
+        The host of a user's ServiceEntry never can.
         """
-        if self._settings.mode.has_mirrors:
+        if self._settings.mode.has_istiod:
             return self._istiod_scope.is_global(ctx, own)
         # A waypoint's Service would take the calls of unshared services along. Shared ones fail over by name.
         is_waypoint = any(port.service_port == HBONE_PORT for port in own.service.ports)
-        return own.source == SERVICE and not self._beside_istiod and not is_waypoint
+        return own.source == SERVICE and not is_waypoint
 
     def _of_record(self, ctx: Context, service: str, recorded: Takeover) -> TakeoverPolicy | None:
         """Return the policy if the Service that requested the takeover is gone, but peers have its name."""
@@ -135,8 +134,8 @@ class Takeovers:
         return None if policy == _NO_TAKEOVER else shared(policy)
 
     def _may_be_taken_over(self, name: GlobalName) -> bool:
-        # Beside istiod, a Service's name is taken over only when the Service is gone.
-        return name.peers and (self._beside_istiod or name.host == self.local_host(name.name, name.namespace))
+        is_addon = self._settings.mode.has_istiod  # a request is recorded while a peer has any of the names
+        return name.peers and (is_addon or name.host == self.local_host(name.name, name.namespace))
 
     def _to_record(self, ctx: Context, _key: str, name: GlobalName) -> dict[str, Takeover]:
         """Record a Service's request for a takeover, and keep the record until no peer has the name."""

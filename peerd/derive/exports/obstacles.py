@@ -64,7 +64,6 @@ class Obstacles:
         self._sidecar_port = given.info.sidecar_port
         self._explain_peers = explain_peers
         self._drops = drops
-        self._mode = given.settings.mode
         self._lacks_istiod = given.settings.lacks_istiod
         self._services = given.inputs.services
         # Only the rules in `_all` read numbers of endpoints, and so run whenever a Pod changes.
@@ -159,9 +158,7 @@ class Obstacles:
 
     def _waypoint(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
         field = f"metadata.labels[{keys.USE_WAYPOINT}]"
-        if waypoints_of(scoped.info) and not self._mode.waypoints_know_names:
-            yield ReachProblem.WaypointByAddress(scoped.info.where, field, scoped.waypoint)
-        elif self._summaries.ownership.has_foreign_waypoint(ctx, scoped.info):
+        if self._summaries.ownership.has_foreign_waypoint(ctx, scoped.info):
             yield ReachProblem.ForeignWaypoint(scoped.info.where, field, scoped.waypoint)
         elif self._summaries.is_waypoint_down(ctx, scoped.info):
             yield ReachProblem.WaypointDown(scoped.info.where, field, scoped.waypoint)
@@ -184,9 +181,7 @@ class Obstacles:
         fix = f"put a waypoint in front of the {scoped.info.source} ({keys.USE_WAYPOINT})"
         if self._lacks_istiod:
             fix = f"run an istiod, with peerd in mode addon, and {fix}"
-        elif not self._mode.waypoints_know_names:
-            fix = f"run peerd with --mode=addon and {fix}"
-        if why is Outsider.MACHINE and (self._mode.serves_ztunnels or self._mode.has_mirrors):
+        if why is Outsider.MACHINE:
             fix = f"connect them with `peerd machine`, or {fix}"
         if why is not Outsider.SIDECAR:
             return _WITHOUT_ZTUNNEL[why](*_at_selector(scoped.info), names, fix)

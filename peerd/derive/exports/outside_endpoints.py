@@ -54,12 +54,11 @@ class OutsideEndpoints:
 
     def _counts(self, scoped: ScopedService) -> bool:
         """Return whether the proxies of an istiod answer for a service that may have no Pods."""
-        info, mode = scoped.info, self._settings.mode
+        info = scoped.info
         if scoped.definition is None or is_narrow(scoped.definition.name) or not scoped.has_global_names:
             return False
-        if info.source == SERVICE:
-            return mode.has_mirrors and info.service.has_waypoint and not info.selector
-        return mode.has_mirrors or (mode.istiod_serves_only_envoys and info.service.has_waypoint)
+        may_lack_pods = info.source != SERVICE or (info.service.has_waypoint and not info.selector)
+        return self._settings.mode.has_istiod and may_lack_pods
 
     def _outside(self, ctx: Context, key: str, scoped: ScopedService) -> Outside | None:
         info = scoped.info

@@ -131,7 +131,7 @@ class LocalPodGroups:
         self, engine: Engine, endpoints: Collection[str, GatewayEndpoints]
     ) -> Collection[str, GatewayEndpoints]:
         """Return a gateway's *endpoints*, each with its group. A waypoint's Pod is in no group."""
-        if not self._given.settings.mode.has_mirrors:
+        if not self._given.settings.mode.has_istiod:
             return endpoints
         return engine.derive(f"{endpoints.name} with groups", endpoints, self._with_groups)
 
@@ -154,13 +154,13 @@ class LocalPodGroups:
 
     def _if_versioned(self, ctx: Context, _key: PodShape, shape: PodShape) -> tuple[str, ...] | None:
         """Return the hostnames that these Pods serve, if they have the label `version`."""
-        if not self._given.settings.mode.has_mirrors or VERSION not in dict(shape.labels):
+        if not self._given.settings.mode.has_istiod or VERSION not in dict(shape.labels):
             return None
         return tuple(entry.service for entry in ctx.ask(self._given.endpoints.pod, shape).services)
 
     def _wanted(self, ctx: Context, key: str, scoped: ScopedService) -> _Wanted | None:
         """Return a shared Service with the subsets of all its names, unless it needs no groups."""
-        if not self._given.settings.mode.has_mirrors or scoped.definition is None or is_narrow(key):
+        if not self._given.settings.mode.has_istiod or scoped.definition is None or is_narrow(key):
             return None
         info = scoped.info
         hosts = dict.fromkeys(scoped.hosts)

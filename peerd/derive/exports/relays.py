@@ -58,7 +58,7 @@ class Relays:
         self._names, self._audiences, self._bridges = given.global_services, audiences, bridges
         self._count_endpoints, self._is_waypoint_down = count_endpoints, is_waypoint_down
         self._routed = routed
-        imports = (self._names.offers,) if given.settings.mode.has_mirrors else ()
+        imports = (self._names.offers,) if given.settings.mode.has_istiod else ()
         self.restricted = engine.filter(
             "restricted imports", imports, lambda to: to.service.protection.restricted
         )

@@ -88,8 +88,7 @@ class Summaries:
         self._mesh = given.mesh
         self._kinds = given.kinds
         self.keeps_own_ports = given.kinds.keeps_own_ports
-        self._waypoints_know_names = given.settings.mode.waypoints_know_names
-        self._has_grants = given.settings.mode.has_mirrors
+        self._has_grants = given.settings.mode.has_istiod
         self._gateways = given.inputs.gateways
         self._services = given.inputs.services
         self._global_services = given.global_services
@@ -302,7 +301,7 @@ class Summaries:
         """Return whether a waypoint accepts calls from other clusters and has a healthy Pod."""
         if self.ownership.has_foreign_waypoint(ctx, scoped.info):
             return False
-        return self._waypoints_know_names and not self.is_waypoint_down(ctx, scoped.info)
+        return not self.is_waypoint_down(ctx, scoped.info)
 
     def _identities(self, ctx: Context, scoped: ScopedService, *, with_sidecars: bool) -> tuple[str, ...]:
         """Return the identities that may answer: those of reachable endpoints and of the waypoints."""

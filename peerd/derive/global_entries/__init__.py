@@ -3,7 +3,7 @@
 istiod does not know a hostname such as `reviews.shop.mesh.internal`, and gives a ServiceEntry no endpoints
 from other clusters. So peerd writes a ServiceEntry for the hostname (service_entries.py, placement.py), and
 WorkloadEntries for the peers' endpoints (workload_entries.py, with input from peer_entries.py,
-remote_sidecars.py and istiod_weights.py). In mode addon, ztunnels reach other networks over a *detour*: a
+remote_sidecars.py and istiod_weights.py). ztunnels reach other networks over a *detour*: a
 waypoint that has no proxy (detours.py). A mixed name's detour also leads to the local Pods
 (peerd/derive/routing/local_gateway.py). The other modules report what these objects cannot express.
 

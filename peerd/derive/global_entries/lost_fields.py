@@ -18,7 +18,6 @@ class UnsupportedServiceFields:
     def __init__(
         self, engine: Engine, given: GivenNames, *, workloads: tuple[Collection[str, Workload], ...]
     ) -> None:
-        self._mode = given.settings.mode
         self._dual_stack = engine.distinct("dual-stack services", workloads, _services_of_dual_stack)
         self.diagnostics = engine.derive_many(
             "fields that istiod loses", given.global_services.scoped, self._check_fields
@@ -29,15 +28,15 @@ class UnsupportedServiceFields:
         if scoped.definition is None or is_narrow(key) or not scoped.has_global_names:
             return {}
         service, host = scoped.info.service, scoped.definition.host
-        where, callers = f"Service/{key}", self._mode.istiods_callers
+        where = f"Service/{key}"
         problems = []
         field = "spec.publishNotReadyAddresses"
         if service.publishes_unready and not service.has_waypoint:
-            problems.append(IstiodProblem.UnreadyPodsSkipped(where, field, callers, host))
+            problems.append(IstiodProblem.UnreadyPodsSkipped(where, field, host))
         elif service.publishes_unready:
             problems.append(IstiodProblem.WaypointSkipsUnreadyPods(where, field, host))
         if service.ip_families.single and ctx.get(self._dual_stack, service.resource_name) is not None:
-            problems.append(IstiodProblem.IpFamilyIgnored(where, "spec.ipFamilies", callers, host))
+            problems.append(IstiodProblem.IpFamilyIgnored(where, "spec.ipFamilies", host))
         return keyed(problems)
 
 

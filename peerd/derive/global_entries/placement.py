@@ -1,34 +1,26 @@
 """Chooses the namespace and the selector of generated objects (D38, D41; docs/reference/modes.md).
 
 A ServiceEntry selects only Pods of its own namespace. So an entry with local endpoints gets the namespace and
-the selector of its Service. The entry's WorkloadEntries get labels that match this selector. If using the
-Service's selector is unsafe, or if there are no local endpoints to select, the entry selects its
-WorkloadEntries by a private label instead.
+the selector of its Service. If there are no local endpoints to select, the entry selects by a private label.
 
-Several Services may select the same Pods, such as a headless Service beside an ordinary one. If the same
-clusters serve both Services with the same service accounts, only one Service gets WorkloadEntries. These
-WorkloadEntries are then the endpoints of both Services.
+In mode addon, WorkloadEntries always have private labels, so selectors cannot conflict. And the objects for a
+namespace outside the mesh are in the system namespace.
 
-A user's global ServiceEntry gets no WorkloadEntries. They would also become endpoints of the user's own
-hosts, which do not list the peers' identities.
-
-In mode addon, the WorkloadEntries of global names always have private labels, so selectors cannot conflict.
-And the objects for a namespace outside the mesh are in the system namespace.
+In mode standalone, a ServiceEntry only records addresses. It gets a private label if its Service's selector
+overlaps with that of a user's ServiceEntry or of another global Service.
 """
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import SelectorIndex
-from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.model.generated import IstiodFlags, Outside
+from peerd.model.generated import Outside
 from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record
 
-UNKNOWN_FLAGS = IstiodFlags(False, "the flags of istiod are unknown")
 _MESH_LABELS = ("istio.io/", "istio-injection", "solo.io/")
 _OFF = frozenset({"none", "disabled", "false"})
 
@@ -38,8 +30,7 @@ class EntryPlacement(Record, frozen=True):
 
     namespace: str
     selector: labels.Labels = ()  # of the ServiceEntry; empty if the entry selects by a private label
-    # Why endpoints are missing: the local ones if `has_workload_entries` is true, otherwise the remote ones.
-    problem: str = ""
+    problem: str = ""  # why the local endpoints are missing
     has_workload_entries: bool = True
     outside: Outside | None = None
 
@@ -59,7 +50,7 @@ class _ServiceSelector(Record, frozen=True):
         return (len(self.selector), oldest_first(self.created), self.key)
 
     def wins_over(self, other: "_ServiceSelector") -> bool:
-        """Return whether this selector ranks before *other* and matches the WorkloadEntries of *other*."""
+        """Return whether this selector ranks before *other* and matches the labels of *other*."""
         return self.rank < other.rank and labels.contains(dict(other.selector), self.selector)
 
 
@@ -73,7 +64,6 @@ class EntryPlacements:
         self._namespaces = given.inputs.namespaces
         self._hostnames = given.hostnames
         self._global_services = given.global_services
-        self._flags = given.inputs.istiod
         self._selections = engine.derive(
             "selecting global services", given.global_services.scoped, self._service_selector
         )
@@ -100,39 +90,15 @@ class EntryPlacements:
         placement = self.of(ctx, service, own=True)
         return bool(placement.selector or placement.outside)
 
-    def same_selector(self, ctx: Context, service: str) -> str:
-        """Return the key of another global Service with the same selector as *service*, or "".
-
-        Two such Services may share their WorkloadEntries. In mode addon they never do, so the result is empty
-        there.
-        """
-        own = ctx.get(self._selections, service)
-        if own is None or self._settings.mode.has_mirrors:
-            return ""
-        others = self._by_selector.find(ctx, own.namespace, dict(own.selector))
-        return min((each.key for each in others if each != own and each.selector == own.selector), default="")
-
-    def _istiod_flags(self, ctx: Context) -> IstiodFlags:
-        """Return whether istiod's flags make generated entries safe in an application's namespace.
-
-        It is always safe without an istiod, and in mode addon. Unknown flags count as unsafe.
-        """
-        if not self._settings.mode.has_istiod or self._settings.mode.has_mirrors:
-            return IstiodFlags(True)
-        return ctx.get(self._flags, ONLY) or UNKNOWN_FLAGS
-
     def _choose_placement(self, ctx: Context, argument: tuple[str, bool]) -> EntryPlacement:
         """Compute the namespace and the selector of a ServiceEntry. *argument* has the two arguments of `of`.
 
-        The namespace is the service's own, unless istiod's flags are unsafe or a service of peers has no
-        usable namespace here. Then it is the system namespace.
+        The namespace is the service's own, unless a service of peers has no usable namespace here. Then it
+        is the system namespace.
         """
         service, own = argument
         namespace = service.partition("/")[0]
         system = self._settings.system_namespace
-        flags = self._istiod_flags(ctx)
-        if not flags.safe:
-            return EntryPlacement(system, problem=flags.problem)
         if not own:
             facts = ctx.get(self._namespaces, namespace)
             is_usable = (
@@ -149,10 +115,10 @@ class EntryPlacements:
     def _is_in_mesh(self, ctx: Context, namespace: str) -> bool:
         """Return whether peers' services may get generated objects in *namespace*.
 
-        In mode addon, the namespace must have a global Service or a mesh label. Other modes allow every
+        In mode addon, the namespace must have a global Service or a mesh label. Mode standalone allows every
         namespace.
         """
-        if not self._settings.mode.has_mirrors or ctx.get(self._sharing, namespace) is not None:
+        if not self._settings.mode.has_istiod or ctx.get(self._sharing, namespace) is not None:
             return True
         facts = ctx.get(self._namespaces, namespace)
         return facts is not None and any(
@@ -162,53 +128,38 @@ class EntryPlacements:
     def _resolve_selector_conflicts(self, ctx: Context, selection: _ServiceSelector) -> EntryPlacement:
         """Return the placement for a Service with a selector, considering others that select the same labels.
 
-        The ServiceEntry gets the Service's selector, unless a user's ServiceEntry or another global Service
-        would then also select its WorkloadEntries. In that case it leaves out the local Pods, and the result
-        says why. Two Services with the same selector and the same remote endpoints share their
-        WorkloadEntries instead.
+        In mode standalone, the ServiceEntry does not get the Service's selector if a user's ServiceEntry or
+        another global Service selects the same labels, unless that Service has the same remote endpoints.
         """
         namespace = selection.namespace
-        if self._settings.mode.has_mirrors:
+        if self._settings.mode.has_istiod:
             return EntryPlacement(namespace, selection.selector)
-        conflict = self._conflicting_user_entry(ctx, selection)
-        if not conflict:
+        if not self._has_conflicting_user_entry(ctx, selection):
             first = self._winning_service(ctx, selection)
             if first is None or self._has_same_endpoints(ctx, first, selection):
-                return EntryPlacement(namespace, selection.selector, has_workload_entries=first is None)
-            conflict = f"global Service {first.key}"
-        return EntryPlacement(namespace, problem=f"{conflict} selects the same endpoints")
+                return EntryPlacement(namespace, selection.selector)
+        return EntryPlacement(namespace)
 
     def _without_service_selector(self, ctx: Context, service: str, namespace: str) -> EntryPlacement:
         """Return the placement for a user's global ServiceEntry, or for a Service that has no selector.
 
-        If the generated ServiceEntry must leave out the local or the remote endpoints, the result says why.
+        If the generated ServiceEntry must leave out the local endpoints, the result says why.
         """
         scoped = ctx.get(self._global_services.scoped, service)
         if scoped is not None and (outside := ctx.get(self._outside, service)) is not None:
-            # In mode addon, the peers replace the local endpoints when those are gone.
-            has_peers = self._settings.mode.has_mirrors
-            return EntryPlacement(
-                namespace, scoped.info.selector, has_workload_entries=has_peers, outside=outside
-            )
+            return EntryPlacement(namespace, scoped.info.selector, outside=outside)
         if scoped is None or scoped.definition is None or scoped.info.source != SERVICE_ENTRY:
             return EntryPlacement(namespace, problem="the Service has no selector")
         if not scoped.info.selector:
             return EntryPlacement(namespace, problem="it lists its endpoints instead of selecting them")
-        if self._settings.mode.has_mirrors:
-            return EntryPlacement(namespace, scoped.info.selector)
-        name = ctx.get(self._global_services.names, scoped.definition.key)
-        problem = "the ServiceEntry's own hosts would get them too" if name is not None and name.peers else ""
-        return EntryPlacement(namespace, scoped.info.selector, problem, has_workload_entries=False)
+        return EntryPlacement(namespace, scoped.info.selector)
 
-    def _conflicting_user_entry(self, ctx: Context, own: _ServiceSelector) -> str:
-        """Return the name of a user's ServiceEntry that also selects the WorkloadEntries of *own*, or ""."""
+    def _has_conflicting_user_entry(self, ctx: Context, own: _ServiceSelector) -> bool:
         infos = self._hostnames.selecting.find(ctx, own.namespace, dict(own.selector))
-        return min(
-            (f"ServiceEntry {info.object}" for info in infos if info.source == SERVICE_ENTRY), default=""
-        )
+        return any(info.source == SERVICE_ENTRY for info in infos)
 
     def _winning_service(self, ctx: Context, own: _ServiceSelector) -> _ServiceSelector | None:
-        """Return the best-ranked other global Service that also selects the WorkloadEntries of *own*.
+        """Return the best-ranked other global Service whose selector matches that of *own*.
 
         Only Services that rank before *own* count. Without one, the result is None.
         """

@@ -36,7 +36,7 @@ class PodSelectors:
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._kinds, self._scoped = given.kinds, given.global_services.scoped
-        self._is_addon = given.settings.mode.has_mirrors
+        self._is_addon = given.settings.mode.has_istiod
         named = engine.filter("global names with a named target port", (self._scoped,), self._may_lack_ports)
         uneven = engine.derive("global names with Pods that lack a port", named, self._if_pods_lack_ports)
         namespaces = engine.distinct(

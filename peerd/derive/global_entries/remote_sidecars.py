@@ -29,13 +29,12 @@ from peerd.model.problems.istiod import IstiodProblem
 class RemoteSidecars:
     """Derives Workloads that stand for the peers' Pods with a sidecar. No ztunnel may call them.
 
-    `table` has them by uid. In mode addon, ordinary names get them too, and *near* has the hostnames that
-    peers serve on the local network. The ServiceEntries of those get none, because ztunnels call their
-    endpoints.
+    `table` has them by uid. *near* has the hostnames that peers serve on the local network. The
+    ServiceEntries of those get none, because ztunnels call their endpoints.
     """
 
     def __init__(
-        self, engine: Engine, given: GivenNames, routing: Routing, near: Collection[str, Total] | None = None
+        self, engine: Engine, given: GivenNames, routing: Routing, near: Collection[str, Total]
     ) -> None:
         self._near = near
         self._mesh = given.mesh
@@ -69,12 +68,9 @@ class RemoteSidecars:
     ) -> list[ServicePorts]:
         """Return the hostnames, with their ports, that may get the sidecar endpoints of an imported service.
 
-        These are its global name and aliases. Mode addon adds the ordinary name, and leaves out the global
-        names that peers serve on the local network.
+        These are its ordinary name, and the global names that no peer serves on the local network.
         """
         names = self._global_services
-        if self._near is None:
-            return names.served_names(ctx, imported, None)
         return [
             name
             for name in names.served_names(ctx, imported, ctx.get(names.taken_over, key))

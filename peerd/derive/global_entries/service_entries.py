@@ -92,7 +92,6 @@ class _EntryGroup(Record, frozen=True):
     targets: tuple[tuple[str, EntrySelector], ...]  # by the resource name of each host
     placement: EntryPlacement
     source: str  # the kind of the local object that defines the service, or empty
-    separate: tuple[str, ...] = ()  # host names that this cluster has, but some other clusters lack
     ingress_uses_waypoint: bool = False
     has_more_ports: bool = False  # than its entries can hold
 
@@ -159,26 +158,9 @@ class GlobalServiceEntries:
         if name.host == hostname(name.name, name.namespace, self._settings.domain):
             return _EntryHost(service, LOCAL, name)
         role, is_alias = alias_role(name.namespace, name.name, name.host), not name.host.startswith(prefix)
-        closed = name.own and (
-            ctx.same(self._global_services.closed.names) is not None or self._would_skip_policies(ctx, name)
-        )
+        closed = name.own and ctx.same(self._global_services.closed.names) is not None
         is_main = not is_alias and role == self._segments.of(ctx).domain
         return _EntryHost(service, "" if is_main else role, name, is_alias, closed)
-
-    def _would_skip_policies(self, ctx: Context, name: GlobalName) -> bool:
-        """Return whether calls by the global name would skip the local Service's waypoint policies.
-
-        That happens if istiod's flags force the ServiceEntry into the system namespace, where those policies
-        do not apply. The answer is no if the Service's owner allows such gaps.
-        """
-        local, protections = self._global_services.own_service(ctx, name), self._global_services.protections
-        if (
-            local is None
-            or not protections.policies.of_service(ctx, local)[1]
-            or protections.allows_gaps(ctx, local)
-        ):
-            return False
-        return self._placement.of(ctx, str(local.object), own=True).namespace != name.namespace
 
     def _entries_of_service(self, ctx: Context, service: str, hosts: tuple[_EntryHost, ...]) -> _EntryGroup:
         """Build all ServiceEntries for the *hosts* of one service, and the labels for their WorkloadEntries.
@@ -187,7 +169,7 @@ class GlobalServiceEntries:
         """
         by_role = {host.role: host for host in hosts}
         main = by_role.get("")
-        is_addon = self._settings.mode.has_mirrors
+        is_addon = self._settings.mode.has_istiod
         # These hosts share the ServiceEntry of the global name.
         shared = sorted(
             (
@@ -199,24 +181,18 @@ class GlobalServiceEntries:
         )
         entries: list[GeneratedServiceEntry] = []
         targets: list[tuple[str, EntrySelector]] = []
-        separate: list[str] = []
         for role in sorted(by_role.keys() - {host.role for host in shared}):
             host = by_role[role]
             local = self._global_services.own_service(ctx, host.name)
             has_local_endpoints = local is not None and not host.closed
-            # Only the main entry uses the Service's selector. With that selector, a second entry would also
-            # get the endpoints of clusters that do not have the second entry's host.
-            if has_local_endpoints and host is not main and not is_addon:
-                separate.append(host.name.host)
-                has_local_endpoints = False
+            has_local_endpoints &= is_addon or host is main
             placement = self._placement.of(ctx, service, own=has_local_endpoints)
             served = (host, *(shared if host is main else ()))
             entry = self._service_entry(ctx, host, local, placement, served)
             entries += _split_if_refused(entry, served)
             if placement.has_workload_entries and not host.closed:
-                selector = private_selector(host.name.host) if is_addon else entry.selector
-                target = EntrySelector(entry.namespace, selector, entry.ports)
-                targets += [(each.name.key, target) for each in served]
+                target = EntrySelector(entry.namespace, private_selector(host.name.host), entry.ports)
+                targets.append((host.name.key, target))
         info = None if main is None or main.closed else self._global_services.own_service(ctx, main.name)
         placement = self._placement.of(ctx, service, own=info is not None)
         source = "" if info is None or is_narrow(service) else info.source
@@ -224,16 +200,14 @@ class GlobalServiceEntries:
         is_cut = any(len(to.ports) >= _MOST_PORTS for to in entries) and any(
             len(to.name.ports) > _MOST_PORTS for to in hosts
         )
-        return _EntryGroup(
-            tuple(entries), tuple(targets), placement, source, tuple(separate), by_waypoint, is_cut
-        )
+        return _EntryGroup(tuple(entries), tuple(targets), placement, source, by_waypoint, is_cut)
 
     def _can_share_entry(self, ctx: Context, main: _EntryHost, other: _EntryHost) -> bool:
         """Return whether two hostnames can share a ServiceEntry, which they never do in mode addon.
 
         They need the same peers, ports and traffic distribution, and must both be open or both be closed.
         """
-        if self._settings.mode.has_mirrors:
+        if self._settings.mode.has_istiod:
             return False  # each host changes between local Pods and its detour on its own
         names = main.name, other.name
         definitions = self._global_services.definitions
@@ -307,9 +281,9 @@ class GlobalServiceEntries:
         """Return the ports for a ServiceEntry.
 
         In mode addon, these are the ports of all clusters, unless our Pods or waypoint would get them too.
-        Other modes take those that all clusters have. If there are none, a waypoint keeps its own ports.
+        Mode standalone takes those that all clusters have. If there are none, a waypoint keeps its own ports.
         """
-        is_addon = self._settings.mode.has_mirrors
+        is_addon = self._settings.mode.has_istiod
         if name.common_ports and (not is_addon or len(name.common_ports) == len(name.ports)):
             return [port for port in name.ports if port.number in name.common_ports]
         if local and (self._keeps_own_ports(ctx, local) if is_addon else local.service.has_waypoint):
@@ -339,11 +313,11 @@ class GlobalServiceEntries:
         return min((port.target_port for port in ports if port.service_port == number), default=0)
 
     def _address_bytes(self, ctx: Context, local: ServiceInfo | None) -> int:
-        """Return the size of an address in a ServiceEntry's spec, or 0 in the modes that write none.
+        """Return the size of an address in a ServiceEntry's spec, or 0 in mode standalone.
 
         A waypoint would know only one of two addresses, so there is only one IP family.
         """
-        if not self._settings.mode.has_mirrors:
+        if not self._settings.mode.has_istiod:
             return 0
         if local is not None and local.source != SERVICE_ENTRY and local.service.addresses:
             return len(local.service.addresses[0].address)
@@ -397,17 +371,10 @@ class GlobalServiceEntries:
             problems.append(IstiodProblem.TooManyPorts(where, "spec.ports", entry.hosts[0], _MOST_PORTS))
         if not group.source:
             return keyed(problems)
-        if group.placement.problem and group.placement.has_workload_entries:
+        if group.placement.problem:
             problems.append(
                 IstiodProblem.LocalEndpointsLeftOut(where, "spec.selector", group.placement.problem)
             )
-        elif group.placement.problem:
-            problems.append(
-                IstiodProblem.RemoteEndpointsLeftOut(where, "spec.selector", group.placement.problem)
-            )
-        if group.separate:
-            hosts = ", ".join(group.separate)
-            problems.append(IstiodProblem.AliasWithoutLocalEndpoints(where, "metadata.labels", hosts))
         if group.ingress_uses_waypoint and not entry.address:
             # istiod asks the waypoint for 0.0.0.0 if an entry has its address only in its status.
             problems.append(

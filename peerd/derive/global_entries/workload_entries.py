@@ -1,8 +1,7 @@
 """Generates the WorkloadEntries of remote endpoints (decisions D27, D38; docs/reference/modes.md).
 
-There is one WorkloadEntry for each remote Workload, so ztunnels get the same endpoints from istiod as they
-would from peerd. An entry for endpoints behind a gateway has no address, and its weight is the Workload's
-capacity. An entry on the local network stands for one Pod.
+There is one WorkloadEntry for each remote Workload. An entry for endpoints behind a gateway has no address,
+and its weight is the Workload's capacity. An entry on the local network stands for one Pod.
 """
 
 from itertools import islice
@@ -12,26 +11,20 @@ from msgspec.structs import replace
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.global_entries.service_entries import PORT_PREFIX, EntrySelector
-from peerd.derive.global_entries.waypoint_loops import WaypointLoops
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import workload_entry_name
 from peerd.derive.routing.decision import Routing
 from peerd.model import keys
-from peerd.model.address import IPFamilies, Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
+from peerd.model.address import IPFamilies, Locality, Workload, WorkloadStatus, ip_text
 from peerd.model.bridge import Way
 from peerd.model.generated import GeneratedWorkloadEntry
-from peerd.model.hop import HopAddress
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record, shared
 
 _MOST_PORTS = 128  # that Istio's CRD allows in a WorkloadEntry
 # Only the service chooses the waypoint (decision D30), so a Namespace's label must not add a waypoint.
 _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
-# An endpoint behind a gateway needs no address. But until istiod has resolved the gateway's host name, it
-# sends such endpoints to Envoys without the gateway's address. Envoy refuses all endpoints of a response if
-# one endpoint has no address. So we use this address. Connections to it fail at once.
-_UNUSABLE_ADDRESS = "255.255.255.255"
 
 
 class _ImportFacts(Record, frozen=True):
@@ -43,10 +36,8 @@ class _ImportFacts(Record, frozen=True):
     account: str = ""
     ip_family: IPFamilies = IPFamilies.AUTOMATIC
     refuses_envoys: bool = False
-    behind_waypoint: str = ""  # the service's `<namespace>/<name>`, if the peer has a waypoint for it
     names: tuple[str, ...] = ()  # the resource names of all its hosts
     with_bridge: Import | None = None
-    declared_ports: frozenset[int] = frozenset()
     main_ports: frozenset[int] = frozenset()
 
 
@@ -60,14 +51,9 @@ class RemoteWorkloadEntries:
         routing: Routing,
         targets: Collection[str, EntrySelector],
         workloads: Collection[str, Workload],
-        *,
-        loops: WaypointLoops | None,
     ) -> None:
-        self._has_mirrors = given.settings.mode.has_mirrors
         self._targets = targets
-        self._loops = loops
         self._routing = routing
-        self._uses_bridges = given.settings.mode.istiod_is_multi_network
         # By cluster and the global service's resource name.
         self._origins = engine.index(
             "origins of remote endpoints",
@@ -105,16 +91,14 @@ class RemoteWorkloadEntries:
             if port.number in ports
             and (
                 ports[port.number] != (port.target or port.number)
-                or (self._has_mirrors and workload.addresses and not port.name.startswith(PORT_PREFIX))
+                or (workload.addresses and not port.name.startswith(PORT_PREFIX))
             )
         }
         namespace = targets[0][0].namespace
         if origin.refuses_envoys and not workload.sidecar:
-            return {}  # only local ztunnels can call it, and they get it from peerd (D63)
-        if origin.behind_waypoint and self._loops and ctx.get(self._loops.table, origin.behind_waypoint):
-            return {}
+            return {}  # the peer would refuse our Envoys (D63)
         way = None
-        if origin.with_bridge and self._uses_bridges and not workload.sidecar:
+        if origin.with_bridge and not workload.sidecar:
             has_local_waypoint = any(
                 self._routing.has_waypoint(ctx, name.service) for name in workload.services
             )
@@ -129,7 +113,7 @@ class RemoteWorkloadEntries:
             gateway=origin.gateway,
             network=workload.network,
             labels=labels.freeze(entry_labels),
-            address=_entry_address(workload, origin.ip_family),
+            address=ip_text(origin.ip_family.choose(workload.addresses)) if workload.addresses else "",
             weight=workload.weight,
             locality=_locality_text(workload.locality),
             # In another namespace, the account's name would mean another account.
@@ -138,7 +122,7 @@ class RemoteWorkloadEntries:
             bridged=way is Way.FROM_SIDECARS,
             ports=tuple(sorted(islice(different_ports.items(), _MOST_PORTS))),
         )
-        if self._has_mirrors and workload.addresses:
+        if workload.addresses:
             # istiod may have no name for this network. For Envoys, it looks up by network whether an address
             # takes HBONE, so without this label they would send plain text.
             tunnel = {} if workload.sidecar else {"networking.istio.io/tunnel": "http"}
@@ -148,14 +132,12 @@ class RemoteWorkloadEntries:
     def _has_ports(self, target: EntrySelector, ports: dict[int, int], origin: _ImportFacts) -> bool:
         """Return whether a Workload with these *ports* may join a ServiceEntry, which gives it all its ports.
 
-        If its peer's Pods differ, it needs only the main port. In mode addon, routing has already decided
-        whether a peer with fewer ports gets calls.
+        If its peer's Pods differ, it needs only the main port. Routing has already decided whether a peer
+        with fewer ports gets calls.
         """
         wanted = {port.number for port in target.ports}
-        excused = wanted - origin.main_ports
-        if not self._has_mirrors:
-            excused &= origin.declared_ports
-        return wanted - excused <= ports.keys() and not (wanted and wanted == excused)
+        needed = wanted & origin.main_ports
+        return needed <= ports.keys() and bool(needed or not wanted)
 
     def _import_of(self, ctx: Context, workload: Workload) -> _ImportFacts:
         """Return the facts about the imported service that *workload* serves, or else empty ones."""
@@ -182,26 +164,10 @@ def _import_facts(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Im
         account,
         imported.ip_family,
         refuses,
-        service.waypoint and service.resource_name,
         names,
         imported if imported.bridged else None,
-        shared(service.declared_ports),
         shared(frozenset({imported.main_port}) if imported.main_port else service.declared_ports),
     )
-
-
-def _entry_address(workload: Workload, family: IPFamilies) -> str:
-    """Return the `address` of a WorkloadEntry: the Pod's IP in *family*, or "" if it is behind a gateway.
-
-    If that gateway has a hostname, the result is a dummy IP, because Envoy would refuse an endpoint without
-    an address.
-    """
-    if workload.addresses:
-        return ip_text(family.choose(workload.addresses))
-    gateway = workload.network_gateway
-    if isinstance(gateway, HopAddress):
-        gateway = gateway.direct
-    return _UNUSABLE_ADDRESS if gateway and isinstance(gateway.destination, NamespacedHostname) else ""
 
 
 def _locality_text(locality: Locality | None) -> str:

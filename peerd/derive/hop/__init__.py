@@ -12,7 +12,7 @@ Example: east has a link to west, and its Gateway `istio-eastwest` gets `peering
    and has them probed.
 3. `HopUpstreams` gives the hop's Envoy the addresses and the identity of west's gateway.
 4. In mode addon, `HopUpstreams.in_use` now lists the link, so west's mirror names the Service
-   `istio-eastwest-hop` as west's gateway. In other modes, ztunnels get a Service whose endpoints are the two
+   `istio-eastwest-hop` as west's gateway. In standalone, ztunnels get a Service whose endpoints are the two
    Pods.
 
 If both Pods then fail their probes, calls go directly to west's gateway again.

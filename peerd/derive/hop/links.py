@@ -98,14 +98,11 @@ class HopLinks:
     def _why_unsupported(self, gateway: Gateway, first: Gateway) -> Diagnostic | None:
         """Return the problem that keeps *gateway* from running the hop, or None if it can run it.
 
-        The causes are peerd's mode, an old Envoy and a port conflict. In mode addon, only the cluster's
+        The causes are an old Envoy and a port conflict. In mode addon, only the cluster's
         *first* east-west Gateway can run the hop.
         """
         where = f"Gateway/{gateway.key}", LOCAL_HOP.field
-        mode = self._settings.mode
-        if not (mode.serves_ztunnels or mode.has_mirrors):
-            return HopProblem.HopBesideIstiod(*where)
-        if mode.has_mirrors and gateway.key != first.key:
+        if self._settings.mode.has_istiod and gateway.key != first.key:
             return HopProblem.HopOnOtherGateway(*where, str(first.key))
         if is_older_envoy(self._settings.envoy_image, OLDEST_ENVOY):
             return HopProblem.HopEnvoyTooOld(*where, OLDEST_ENVOY)
@@ -137,14 +134,14 @@ class HopLinks:
             if service := ctx.get(self._inputs.services, str(gateway.key)):
                 issuers.update(ISSUERS.read(service.metadata))
         domain = self._mesh.of(ctx).identity_domain
-        return HopCallers(domain, tuple(sorted(issuers - {""})), are_named=self._settings.mode.has_mirrors)
+        return HopCallers(domain, tuple(sorted(issuers - {""})), are_named=self._settings.mode.has_istiod)
 
     def _service_ports(self, ctx: Context, _key: str, _gateway: Gateway) -> tuple[int, ...] | None:
         """Return the ports of the Kubernetes Service in front of the hop: 15008, and one for each link.
 
-        Only mode addon has that Service, so other modes get None.
+        Only mode addon has that Service, so mode standalone gets None.
         """
-        links = ctx.get(self.table, ONLY) if self._settings.mode.has_mirrors else None
+        links = ctx.get(self.table, ONLY) if self._settings.mode.has_istiod else None
         return None if links is None else (HBONE_PORT, *sorted(set(map(port_of_link, links.known))))
 
     def _check_gateways(

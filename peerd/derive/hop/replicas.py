@@ -42,7 +42,7 @@ class HopReplicas:
 
     def __init__(self, engine: Engine, given: GivenWorkloads, *, links: HopLinks) -> None:
         self._own, self._localities, self._links = given.own_gateway, given.inputs.localities, links
-        self._needs_service = given.settings.mode.has_mirrors
+        self._needs_service = given.settings.mode.has_istiod
         self.service = engine.derive_many("Service of the hop", links.gateways, self._service_address)
         ready = engine.derive("ready replicas of hops", links.gateways, self._ready_replicas)
         self.probed = engine.derive_many("probed replicas of hops", ready, self._probe_targets)

@@ -39,7 +39,7 @@ class HopUpstreams:
 
     def __init__(self, engine: Engine, given: GivenNames, links: HopLinks, replicas: HopReplicas) -> None:
         self._cluster = given.settings.cluster_id
-        self._needs_service = given.settings.mode.has_mirrors
+        self._needs_service = given.settings.mode.has_istiod
         self._mesh = given.mesh
         self.links = links
         self._replicas = replicas

@@ -31,7 +31,7 @@ class DuplicateLinks:
 
     def __init__(self, engine: Engine, given: Given, remote: Collection[str, Gateway]) -> None:
         self._views = given.inputs.views
-        self._has_mirrors = given.settings.mode.has_mirrors
+        self._has_mirrors = given.settings.mode.has_istiod
         self._table = engine.derive("links to peers", remote, self._link, joined=(self._views,))
         self._by_cluster = engine.index("links by cluster", self._table, lambda _key, link: (link.cluster,))
         self._preferred = engine.memo("preferred links", self._find_preferred)

@@ -85,15 +85,14 @@ def find_entrances(
     history: GatewayHistory,
     *,
     home: str = "",
-    beside_istiod: bool = False,
-    has_mirrors: bool = False,
+    has_istiod: bool = False,
     cut_off: bool = False,
 ) -> Entrances:
     """Return the addresses of the peer's gateway for an istio-remote Gateway.
 
     *info* is the peer's description. An address in *info* is used only if *usable* returns true for its host.
     *home* is our cluster id. If this replica is *cut_off* from the peer, another one may have recorded newer
-    addresses in the Gateway's status. Beside an istiod, only mirrors can lead calls to other addresses.
+    addresses in the Gateway's status. With an istiod, only mirrors can lead calls to other addresses.
 
     An automatic link only repeats what clusters have announced. So its addresses count only while the peer
     itself announces them, and they never have the rank of addresses that an operator wrote.
@@ -112,7 +111,7 @@ def find_entrances(
         return Entrances(() if automatic else tuple((address, False) for address in own))
     if automatic:
         # istiod uses the link's addresses even after the peer has moved.
-        places = set(map(place_of, own)) if beside_istiod else announced_places(info)
+        places = set(map(place_of, own)) if has_istiod else announced_places(info)
         own = tuple(
             each for each in own if place_of(each) in places and (_is_here(each) or usable(each.value))
         )
@@ -121,10 +120,7 @@ def find_entrances(
     choice = choose(info, written, history.data, usable, home)
     prefers_announced = has_node_ports or not own
     refused = choice.refused if prefers_announced else ()
-    is_fixed = beside_istiod and not has_mirrors
-    follows = (
-        bool(choice.usual) and prefers_announced and (not beside_istiod or (has_mirrors and has_node_ports))
-    )
+    follows = bool(choice.usual) and prefers_announced and (not has_istiod or has_node_ports)
     # If a user has edited the Gateway, it may no longer lead to the cluster that announced these addresses.
     is_same = cluster == info.cluster if cluster else history.link == dialled
     announced = choice.announced if is_same else ()
@@ -132,14 +128,14 @@ def find_entrances(
     link = LinkAddresses(() if follows else own, dialled, xds_port(gateway))
     silent = set(history.data.silent)
     # Mirrors leave only a dead address, because Envoys may be unable to dial the port of the new one.
-    stays = is_fixed or (beside_istiod and not silent.issuperset(map(place_of, own)))
+    stays = has_istiod and not silent.issuperset(map(place_of, own))
     outdated = find_outdated(link, info, current, history, keeps_addresses=stays)
     hosts = {host_port(host, 0)[0] for host in dialled}
     previous = tuple(place for place in history.previous if place[0] in hosts)
     record = GatewayRecord() if outdated is None else GatewayRecord(current, previous)
 
     used = choice.best if follows else own if outdated is None else outdated.used
-    if not (follows or is_fixed) and used and silent.issuperset(map(place_of, used)):
+    if not follows and used and silent.issuperset(map(place_of, used)):
         # The peer still announces these addresses, so the link is not outdated. But only others answer.
         used = tuple(each for each in current if place_of(each) in history.data.answering) or used
     has_choice = follows or (is_same and bool(own))
@@ -159,7 +155,7 @@ def find_entrances(
     return Entrances(
         used=flagged(used),
         spare=flagged(spare if follows else (*spare, *own)),
-        reserves=flagged(choice.reserves if has_choice and not is_fixed else ()),
+        reserves=flagged(choice.reserves if has_choice else ()),
         announced=announced,
         refused=refused,
         outdated=outdated,

@@ -26,13 +26,13 @@ class ForeignAccounts:
         self._settings = given.settings
         self._links = gateways.remote
         self._gateways = given.inputs.gateways
-        received = (given.inputs.imports,) if given.settings.mode.has_mirrors else ()
+        received = (given.inputs.imports,) if given.settings.mode.has_istiod else ()
         services = engine.filter("imports with foreign accounts", received, _has_foreign_accounts)
         self.diagnostics = engine.derive_many("refused accounts", services, self._report)
 
     def allowed(self, ctx: Context, peer: str, service: FederatedService) -> FederatedService | None:
         """Return what may be imported of *service*. Without one of its identities, calls would fail."""
-        if not self._settings.mode.has_mirrors or not _has_foreign_accounts(service):
+        if not self._settings.mode.has_istiod or not _has_foreign_accounts(service):
             return service
         link = ctx.get(self._links, peer)
         if link is None or self._refused(ctx, link, service):
@@ -41,7 +41,7 @@ class ForeignAccounts:
 
     def refused(self, ctx: Context, peer: str, service: FederatedService) -> str:
         """Return the identity because of which *service* is not imported from *peer*, or the empty string."""
-        link = ctx.get(self._links, peer) if self._settings.mode.has_mirrors else None
+        link = ctx.get(self._links, peer) if self._settings.mode.has_istiod else None
         return "" if link is None else self._refused(ctx, link, service)
 
     def _refused(self, ctx: Context, link: Gateway, service: FederatedService) -> str:

@@ -49,20 +49,17 @@ def address_text(gateway: NetworkGateway) -> str:
     return host_port_text((gateway.value, gateway.address.hbone_mtls_port))
 
 
-def with_health(
-    gateways: Iterable[NetworkGateway], link: LinkHealth, *, beside_istiod: bool
-) -> Iterator[NetworkGateway]:
+def with_health(gateways: Iterable[NetworkGateway], link: LinkHealth) -> Iterator[NetworkGateway]:
     """Yield *gateways* with their health.
 
     ztunnel picks any address of a host name. So if only some of them answer, these are added as gateways of
-    their own, and the name counts as failing. Istiod cannot be told about them.
+    their own, and the name counts as failing.
     """
     results = {each.address: each for each in link.addresses}
     for gateway in gateways:
         result = results.get(address_text(gateway), ProbedAddress("", link.unprobed))
-        ips = () if beside_istiod else result.ips
-        yield msgspec.structs.replace(gateway, health=Health.FAILING if ips else result.health)
-        for text in ips:
+        yield msgspec.structs.replace(gateway, health=Health.FAILING if result.ips else result.health)
+        for text in result.ips:
             if (ip := parse_ip(text)) is not None:
                 address = GatewayAddress(NetworkAddress(gateway.network, ip), gateway.address.hbone_mtls_port)
                 yield msgspec.structs.replace(gateway, address=address, value=text, health=result.health)

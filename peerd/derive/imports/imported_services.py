@@ -235,7 +235,7 @@ class Imports:
                 due=waiting.due,
                 concerned=_concerned,
             )
-            if given.settings.mode.has_mirrors
+            if given.settings.mode.has_istiod
             else engine.gradual(
                 name, sources, _same_permissions, self._cost, waiting.due, concerned=_concerned
             )
@@ -375,7 +375,7 @@ class Imports:
             imported = self._with_closed_ports(imported)
         if service.protection.routed_hosts:
             imported = self._with_routed_pods(ctx, imported)
-        is_near_mirror = source.origin.flat and self._settings.mode.has_mirrors
+        is_near_mirror = source.origin.flat and self._settings.mode.has_istiod
         if is_near_mirror and any(port.number == HBONE_PORT for port in service.ports):
             imported = msgspec.structs.replace(imported, is_waypoint=True)
         if service.protection.only_by_grant:
@@ -393,7 +393,7 @@ class Imports:
     def _with_closed_ports(self, imported: Import) -> Import:
         """Note the ports that we cannot call. If our waypoint may go past the peer's, there are none."""
         told, settings = imported.service.protection, self._settings
-        if not settings.mode.has_mirrors or not imported.grants_waypoint_of(settings.cluster_id):
+        if not settings.mode.has_istiod or not imported.grants_waypoint_of(settings.cluster_id):
             return msgspec.structs.replace(imported, closed_ports=told.closed_ports)
         closed = tuple(host for host in told.closed if host not in told.open_by_grant)
         told = msgspec.structs.replace(told, closed=closed)
@@ -408,7 +408,7 @@ class Imports:
         """
         service, settings = imported.service, self._settings
         if (
-            not (settings.mode.has_mirrors and service.waypoint)
+            not (settings.mode.has_istiod and service.waypoint)
             or imported.grants_waypoint_of(settings.cluster_id)
             or ctx.get(self._routed.with_other_backends, service.resource_name) is not None
         ):
@@ -424,7 +424,7 @@ class Imports:
         Ingress gateways get the same endpoints and have no grant. So each healthy cluster ranks higher.
         """
         origin, service = imported.origin, imported.service
-        if not self._settings.mode.has_mirrors or not imported.grants_waypoint_of(self._settings.cluster_id):
+        if not self._settings.mode.has_istiod or not imported.grants_waypoint_of(self._settings.cluster_id):
             return imported
         return msgspec.structs.replace(
             imported,

@@ -143,7 +143,7 @@ class NetworkGateways:
         self._mesh = given.mesh
         self._own = given.own_addresses
         self._histories = given.inputs.histories
-        self._beside_istiod = not given.settings.mode.serves_ztunnels
+        self._is_addon = given.settings.mode.has_istiod
         # All multicluster classes are checked here, so that no other file has to repeat the check.
         wrong = engine.derive_many("wrong gateways", given.inputs.gateways, self._check)
         self.remote = engine.derive("remote gateways", given.inputs.gateways, self._remote)
@@ -207,7 +207,7 @@ class NetworkGateways:
         """Return the same as `for_calls`, with the real health. A change reaches the reader at once."""
         # Many peers may share a network, so look at all its gateways only if that is needed.
         gateways = tuple(each for each in ctx.find(self._by_link, peer) if each.network == network)
-        if self._beside_istiod or not gateways:
+        if not gateways:
             gateways = ctx.find(self.by_network, network)
         return self._select(ctx, peer, network, gateways)
 
@@ -220,13 +220,11 @@ class NetworkGateways:
         """
         is_flat = network == self._mesh.of(ctx).network
         own = tuple(gateway for gateway in gateways if str(gateway.gateway) == peer)
-        if self._beside_istiod and is_flat:
+        if self._is_addon and is_flat:
             # istiod uses a gateway only for another network. A mirror can invent one, but only for this port.
             usable = (gateway for gateway in own if gateway.address.hbone_mtls_port == HBONE_PORT)
-            return tuple(usable) if self._settings.mode.has_mirrors else ()
-        if self._beside_istiod and not self._settings.mode.has_mirrors:
-            return gateways[:1]
-        return own if own or is_flat or self._settings.mode.has_mirrors else gateways
+            return tuple(usable)
+        return own if own or is_flat or self._is_addon else gateways
 
     def _check(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
         is_ours = gateway.spec.gateway_class_name in {REMOTE_CLASS, *EAST_WEST_CLASSES}
@@ -248,8 +246,7 @@ class NetworkGateways:
             lambda host: self._own.may_be_elsewhere(ctx, host, self._settings.domain),
             ctx.same(self._histories) or GatewayHistory(),
             home=self._settings.cluster_id,
-            beside_istiod=self._beside_istiod,
-            has_mirrors=self._settings.mode.has_mirrors,
+            has_istiod=self._is_addon,
             cut_off=view is not None and (view.cut_off or view.freshness is Freshness.STALE),
         )
 
@@ -258,8 +255,8 @@ class NetworkGateways:
         if entrances is None:
             return ()
         # Istiod knows only the Gateway, not the data from its peer. But on port 15008, a mirror replaces it.
-        is_replaced = self._settings.mode.has_mirrors and hbone_port(gateway) == HBONE_PORT
-        if self._beside_istiod and (gateway.metadata.labels.get(keys.NETWORK) or not is_replaced):
+        is_replaced = hbone_port(gateway) == HBONE_PORT
+        if self._is_addon and (gateway.metadata.labels.get(keys.NETWORK) or not is_replaced):
             view = None
         return network_gateways(gateway, view, self._mesh.of(ctx), entrances, spare=spare)
 
@@ -268,9 +265,7 @@ class NetworkGateways:
     ) -> dict[tuple[str, str, int], NetworkGateway]:
         meta = gateway.metadata
         gateways = with_health(
-            self._find_gateways(ctx, gateway, spare=False),
-            ctx.same(self.health) or LinkHealth(),
-            beside_istiod=self._beside_istiod and not self._settings.mode.has_mirrors,
+            self._find_gateways(ctx, gateway, spare=False), ctx.same(self.health) or LinkHealth()
         )
         # The key includes the position to keep the addresses in order, because only the first address is used
         # (see the quirks in the README of the golden files).

@@ -1,18 +1,14 @@
 """Since Istio 1.32, sidecars reach a peer's bridge only if istiod knows the gateway's port for sidecars.
 
-A mirror shows that port. In mode split, istiod knows only the link, which its owner must change.
+A mirror shows that port.
 """
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.imports.entrances import sidecar_port
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.problems import keyed
-from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import istiod_versions
 from peerd.model.istio_faults import SIDECARS_NEED_OWN_PORT
-from peerd.model.problems.istiod import IstiodProblem
 
 
 def needed_bridge_ports(engine: Engine, given: GivenNames) -> Collection[tuple[str, int], bool]:
@@ -27,20 +23,6 @@ def needed_bridge_ports(engine: Engine, given: GivenNames) -> Collection[tuple[s
 
     bridges = engine.aggregate("bridges by link and port", (given.global_services.offers,), _bridge_port)
     return engine.derive("ports of bridges that istiod needs", bridges, is_needed)
-
-
-def check_bridge_ports(engine: Engine, given: GivenNames) -> Collection[str, Diagnostic]:
-    """Return a problem for each link whose Gateway lacks the listener that sidecars need for a bridge."""
-
-    def check(ctx: Context, key: tuple[str, int], _is_needed: object) -> dict[str, Diagnostic]:
-        """Return a problem if this link's Gateway does not list this port for sidecars."""
-        name, port = key
-        link = ctx.get(given.gateways.remote, name)
-        if link is None or sidecar_port(link) == port:
-            return {}
-        return keyed([IstiodProblem.LinkLacksSidecarPort(f"Gateway/{name}", "spec.listeners", port)])
-
-    return engine.derive_many("links without the port of a bridge", needed_bridge_ports(engine, given), check)
 
 
 def _bridge_port(_key: tuple[str, str], imported: Import) -> list[tuple[tuple[str, int], int]]:

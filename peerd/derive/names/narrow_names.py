@@ -74,7 +74,7 @@ class PodService(Record, frozen=True):
     local: str
 
 
-_STILL_MADE = (None, IstiodProblem.NameOnlyForPeers, IstiodProblem.NameNotForEnvoys)
+_STILL_MADE = (None, IstiodProblem.NameOnlyForPeers)
 
 
 class NarrowNames:
@@ -183,8 +183,6 @@ class NarrowNames:
             return NarrowNameProblem.NameTooLong
         if selector or not self._mode.has_istiod:
             return None
-        if self._mode.istiod_serves_only_envoys:
-            return IstiodProblem.NameNotForEnvoys
         has_named_port = any(target for _, target in whole.info.port_names)
         return NarrowNameProblem.NameNeedsPortNumbers if has_named_port else IstiodProblem.NameOnlyForPeers
 

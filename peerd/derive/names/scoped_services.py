@@ -143,7 +143,7 @@ class ScopedServices:
             return ScopedService(info, LOCAL_ONLY, None, diagnostics=(refusal,)) if is_asked else None
         requests_takeover = reach.takeover and read_reach(meta, None, rules).takeover
         diagnostics = list(idle_service_labels(where, meta, namespace, rules, reach))
-        if reach.takeover and service.spec.cluster_ip == "None" and not self._settings.mode.has_mirrors:
+        if reach.takeover and service.spec.cluster_ip == "None" and not self._settings.mode.has_istiod:
             host = info.service.hostname
             diagnostics.append(NameProblem.TakeoverHeadless(where, TAKEOVER.field, host, "cluster"))
         tcp_ports = ((port.port, port.name) for port in service.spec.ports if port.protocol == "TCP")

@@ -146,7 +146,7 @@ class AddonLimits:
         return not self._routing.has_waypoint(ctx, name.key) and not all(to.is_direct for to in imports)
 
     def _of_global_name(self, ctx: Context, scoped: ScopedService, name: GlobalName) -> Iterator[Diagnostic]:
-        """Report the peers that a global name would call in other modes, although our Service does not ask.
+        """Report the peers that a global name would call in standalone, although our Service does not ask.
 
         mixing_problems.py reports for a Service that asks.
         """

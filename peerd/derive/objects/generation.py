@@ -4,7 +4,7 @@ from typing import Any
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.detours import GlobalDetours, served_names
-from peerd.derive.global_entries.istiod_weights import IstiodWeights, pods_of_global_names
+from peerd.derive.global_entries.istiod_weights import SteeringLimits, pods_of_global_names
 from peerd.derive.global_entries.lost_fields import lost_ports
 from peerd.derive.global_entries.mixing_problems import MixingProblems
 from peerd.derive.global_entries.peer_entries import PeerGatewayEndpoints
@@ -12,7 +12,6 @@ from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.global_entries.remote_sidecars import RemoteSidecars
 from peerd.derive.global_entries.routed_entries import RoutedEntries
 from peerd.derive.global_entries.service_entries import EntrySelector, GlobalServiceEntries
-from peerd.derive.global_entries.waypoint_loops import WaypointLoops
 from peerd.derive.global_entries.workload_entries import RemoteWorkloadEntries
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.local_weights.demands import Demands
@@ -42,7 +41,6 @@ from peerd.derive.routing_reports.standby_load import StandbyLoad
 from peerd.derive.subsets.assignments import SubsetAssignments
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Takeover
 
 
 class Generation:
@@ -66,7 +64,6 @@ class Generation:
         )
         self.tables: list[Collection[str, Any]] = [ServiceImports(engine, given).table]
         self.diagnostics: list[Collection[str, Diagnostic]] = []
-        self.takeovers: Collection[str, Takeover] = given.global_services.takeovers
 
     def without_istiod(self) -> None:
         """Write only ServiceEntries. They record addresses and takeovers, and policies can refer to them."""
@@ -117,7 +114,7 @@ class Generation:
         peers = PeerGatewayEndpoints(
             engine, given, assignments, mirrors.networks.switched_off, spreading.table, subsets=subsets.table
         )
-        self._for_any_istiod()
+        self._report_limits_of_istiod()
         reweighted = pods_of_global_names(engine, assignments, self._flat)
         called = engine.union("weighted workloads on our network", reweighted, self._flat)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
@@ -153,27 +150,18 @@ class Generation:
             self.diagnostics.append(engine.derive_many("lost ports", given.global_services.names, lost_ports))
         return assignments, mirrors, gateway, subsets
 
-    def _for_any_istiod(self) -> IstiodWeights:
-        """Add the problems of any mode with an istiod, and return the weights that it can follow."""
-        engine, given, tables, mode = self._engine, self._given, self._tables, self._given.settings.mode
-        weighted = IstiodWeights(engine, given, tables, self._placement, self._weights)
+    def _report_limits_of_istiod(self) -> None:
+        engine, given, tables = self._engine, self._given, self._tables
+        steering = SteeringLimits(engine, given, tables, self._weights)
         flags = engine.derive_many(
-            "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod, mode)
+            "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod)
         )
-        self.diagnostics += [self._services.diagnostics, weighted.diagnostics, flags]
-        if mode.istiod_is_multi_network:
-            self.diagnostics += IngressLimits(
-                engine, given, tables.ingresses, tables.routing.waypoints
-            ).diagnostics
-        return weighted
+        self.diagnostics += [self._services.diagnostics, steering.diagnostics, flags]
+        if waypoints := tables.routing.waypoints:
+            self.diagnostics += IngressLimits(engine, given, tables.ingresses, waypoints).diagnostics
 
     def _add_workload_entries(
-        self,
-        targets: Collection[str, EntrySelector],
-        workloads: Collection[str, Workload],
-        *,
-        loops: WaypointLoops | None = None,
+        self, targets: Collection[str, EntrySelector], workloads: Collection[str, Workload]
     ) -> None:
-        engine, given, routing = self._engine, self._given, self._tables.routing
-        entries = RemoteWorkloadEntries(engine, given, routing, targets, workloads, loops=loops)
+        entries = RemoteWorkloadEntries(self._engine, self._given, self._tables.routing, targets, workloads)
         self.tables.append(entries.table)

@@ -25,10 +25,9 @@ class IngressLimits:
     """The gateway's owner is warned at once, and the owner of a Service once a peer has it too."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, ingresses: Ingresses, waypoints: PeerWaypoints | None
+        self, engine: Engine, given: GivenNames, ingresses: Ingresses, waypoints: PeerWaypoints
     ) -> None:
         self._waypoints = waypoints
-        self._settings = given.settings
         self._names = given.global_services
         self._flags = given.inputs.istiod
         self._ingresses = ingresses
@@ -46,7 +45,7 @@ class IngressLimits:
         service, problems = scoped.info.service, dict[str, Diagnostic]()
         if is_narrow(key):
             return {}
-        hosts = [service.hostname] if self._settings.mode.has_mirrors else []
+        hosts = [service.hostname]
         if scoped.definition is not None and scoped.has_global_names:
             hosts += [scoped.definition.host, *scoped.aliases]
         for host in hosts:
@@ -70,8 +69,6 @@ class IngressLimits:
         """With `ingress-use-waypoint`, a gateway calls our waypoint, and the peers that stand in for it."""
         guarded = info.service.has_waypoint
         if guarded and info.service.ingress_use_waypoint:
-            if self._waypoints is None:  # only mirrors give our waypoint's Service the endpoints of peers
-                return []
             return self._waypoints.stand_ins(ctx, info)
         imports = self._names.offers_of(ctx, f"{info.object.namespace}/{host}")
         return [to for to in imports if to.admits_envoys(behind_our_waypoint=guarded)]

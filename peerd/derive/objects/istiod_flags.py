@@ -1,7 +1,6 @@
 """Check in istiod's Deployments that istiod has the flags that peerd needs (decision D41)."""
 
-from collections.abc import Collection, Iterator, Mapping
-from itertools import filterfalse
+from collections.abc import Collection, Mapping
 
 from peerd.derive import labels
 from peerd.model.diagnostic import Diagnostic
@@ -9,7 +8,6 @@ from peerd.model.generated import Istiod, IstiodFlags
 from peerd.model.istio_faults import version_of_program
 from peerd.model.keys import REVISION
 from peerd.model.kube.core import DeployedContainer, Deployment
-from peerd.model.mode import RunMode
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.record import Record
 
@@ -33,7 +31,7 @@ class Flag(Record, frozen=True):
     name: str
     needed: bool
     default: bool
-    # What a wrong value costs. Empty: istiod would misread our entries, so peerd must write safer ones.
+    # What a wrong value costs. Empty: no proxy reaches other clusters.
     effect: str = ""
 
     @property
@@ -41,71 +39,73 @@ class Flag(Record, frozen=True):
         return str(self.needed).lower()
 
 
-def needed_flags(mode: RunMode) -> Iterator[Flag]:
-    """`peerd install` sets these flags, and peerd checks them. docs/reference/modes.md has the reasons."""
-    if not mode.has_mirrors:
-        yield Flag(_SELECT_ENTRIES, needed=False, default=True)
+# `peerd install` sets these flags, and peerd checks them. docs/reference/modes.md has the reasons.
+NEEDED_FLAGS = (
     # Envoys need this flag to learn host names and gateways. With it, ztunnels get endpoints in other
     # networks only for Services, not for ServiceEntries.
-    yield Flag("AMBIENT_ENABLE_MULTI_NETWORK", needed=mode.istiod_is_multi_network, default=False)
-    if mode.istiod_is_multi_network:
-        yield Flag("AMBIENT_ENABLE_MULTI_NETWORK_WAYPOINT", needed=True, default=True)
-        effect = "ingress gateways do not call other networks"
-        yield Flag("AMBIENT_ENABLE_MULTI_NETWORK_INGRESS", needed=True, default=False, effect=effect)
-    effect = "istiod's proxies do not learn the addresses of global names"
-    yield Flag("PILOT_ENABLE_IP_AUTOALLOCATE", needed=True, default=True, effect=effect)
-    effect = "istiod and peerd both define the host names of ServiceExports"
-    yield Flag("ENABLE_MCS_HOST", needed=False, default=False, effect=effect)
+    Flag("AMBIENT_ENABLE_MULTI_NETWORK", needed=True, default=False),
+    Flag("AMBIENT_ENABLE_MULTI_NETWORK_WAYPOINT", needed=True, default=True),
+    Flag(
+        "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS",
+        needed=True,
+        default=False,
+        effect="ingress gateways do not call other networks",
+    ),
+    Flag(
+        "PILOT_ENABLE_IP_AUTOALLOCATE",
+        needed=True,
+        default=True,
+        effect="istiod's proxies do not learn the addresses of global names",
+    ),
+    Flag(
+        "ENABLE_MCS_HOST",
+        needed=False,
+        default=False,
+        effect="istiod and peerd both define the host names of ServiceExports",
+    ),
+)
 
 
-def installed_flags(mode: RunMode) -> dict[str, str]:
-    """Return the value in *mode* of each flag whose default is wrong for some mode."""
-    changed = [flag for each in RunMode for flag in needed_flags(each) if flag.needed != flag.default]
-    needed = {flag.name: flag.needed for flag in needed_flags(mode)}
-    return {flag.name: str(needed.get(flag.name, flag.default)).lower() for flag in changed}
+def installed_flags() -> dict[str, str]:
+    """Return the flags that `peerd install` sets.
+
+    The first has its default value. It is written because an upgrade keeps former values, and the modes that
+    were removed set it to false.
+    """
+    changed = {flag.name: flag.value for flag in NEEDED_FLAGS if flag.needed != flag.default}
+    return {_SELECT_ENTRIES: "true", **changed}
 
 
 def istiod_flags(
     deployments: Collection[Deployment],
     *,
     namespace: str,
-    revision: str = "",
-    mode: RunMode,
     before: IstiodFlags | None = None,
 ) -> IstiodFlags:
-    """Return whether every istiod of our revision reads generated entries correctly.
+    """Return whether istiod reads mirrors and generated entries correctly.
 
-    In mode addon all revisions count, because all read the mirrors, and one that is correct is enough.
-    During a rollout, old Pods may have other flags. *before* is the previous result. If that result was safe
-    and the new Pods have the correct flags, the new result is safe too. If there is no istiod, the previous
-    result is kept, because no program reads the generated entries.
+    All revisions count, because all read the mirrors, and one that is correct is enough.
+    If there is no istiod, the result *before* is kept, because no program reads the generated entries.
     """
-    revision = "" if mode.has_mirrors or not revision else serving_revision(deployments, revision)
     istiods = sorted(
-        (deployment for deployment in deployments if _is_istiod(deployment, revision)),
+        (deployment for deployment in deployments if has_istiods_labels(deployment.metadata.labels)),
         key=lambda deployment: deployment.metadata.name,
     )
     if not istiods:
         problem = f"no Deployment in {namespace} has the label {APP}={ISTIOD}, so istiod's flags are unknown"
         return before if before is not None else IstiodFlags(False, problem, f"Namespace/{namespace}")
-    results = [_flags_of(deployment, mode) for deployment in istiods]
+    results = [_flags_of(deployment) for deployment in istiods]
     wrong = [result for result in results if not result.safe]
     warnings = [warning for result in results for warning in result.warnings]
-    if mode.has_mirrors and len(wrong) < len(results):
-        # Mirrors cannot mislead an istiod, and a new revision may serve no proxy yet.
-        effect = "its proxies do not reach other clusters"
-        warnings += [
-            IstiodProblem.IstiodFlagUnsuitable(result.where, "spec.template", result.problem, effect)
-            for result in wrong
-        ]
-    elif wrong:
+    if len(wrong) == len(results):
         return wrong[0]
-    elif before is None or not before.safe:
-        for deployment in filterfalse(_is_rolled_out, istiods):
-            problem = "its Pods are being replaced; older ones may have other flags"
-            return IstiodFlags(False, problem, f"Deployment/{deployment.key}")
-    every = istiods if mode.istiod_is_multi_network else ()
-    return IstiodFlags(True, warnings=tuple(warnings), istiods=tuple(_describe(d, mode) for d in every))
+    # Mirrors cannot mislead an istiod, and a new revision may serve no proxy yet.
+    effect = "its proxies do not reach other clusters"
+    warnings += [
+        IstiodProblem.IstiodFlagUnsuitable(result.where, "spec.template", result.problem, effect)
+        for result in wrong
+    ]
+    return IstiodFlags(True, warnings=tuple(warnings), istiods=tuple(map(_describe, istiods)))
 
 
 def serving_revision(deployments: Collection[Deployment], own: str) -> str:
@@ -136,32 +136,32 @@ def selects_entries(deployment: Deployment) -> bool:
     return all(_value(each, _SELECT_ENTRIES) not in _BOOLEANS[False] for each in containers)
 
 
-def _describe(deployment: Deployment, mode: RunMode) -> Istiod:
+def _describe(deployment: Deployment) -> Istiod:
     containers = deployment.spec.template.spec.containers
     images = {container.name: container.image for container in containers}
     return Istiod(
         revision=deployment.metadata.labels.get(REVISION) or "default",
         version=version_of_program(images.get(_CONTAINER, ""), deployment.metadata.labels),
-        has_flags=_flags_of(deployment, mode).safe,
+        has_flags=_flags_of(deployment).safe,
         selects_entries=selects_entries(deployment),
         has_shared_mesh=any(_value(each, "SHARED_MESH_CONFIG") != "" for each in containers),
     )
 
 
-def _flags_of(deployment: Deployment, mode: RunMode) -> IstiodFlags:
+def _flags_of(deployment: Deployment) -> IstiodFlags:
     where, containers = f"Deployment/{deployment.key}", deployment.spec.template.spec.containers
     container = next((container for container in containers if container.name == _CONTAINER), None)
     if container is None:
         return IstiodFlags(False, f"it has no container {_CONTAINER}, so its flags are unknown", where)
     warnings: list[Diagnostic] = []
-    for flag in needed_flags(mode):
+    for flag in NEEDED_FLAGS:
         problem, is_known = flag_problem(container, flag)
         if problem and not flag.effect:
             return IstiodFlags(False, problem, where, flag.name)
         if problem and is_known:
             field = f"spec.template.spec.containers[{_CONTAINER}].env[{flag.name}]"
             warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, flag.effect))
-    if mode.istiod_is_multi_network and _value(container, COMPLIANCE_POLICY) == WITHOUT_TLS_1_3:
+    if _value(container, COMPLIANCE_POLICY) == WITHOUT_TLS_1_3:
         field = f"spec.template.spec.containers[{_CONTAINER}].env[{COMPLIANCE_POLICY}]"
         problem = f"{COMPLIANCE_POLICY} is {WITHOUT_TLS_1_3}; it must be fips-140-3, or not set"
         warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, ONLY_TLS_1_2))
@@ -176,14 +176,6 @@ def has_istiods_labels(own: Mapping[str, str]) -> bool:
 def _is_istiod(deployment: Deployment, revision: str) -> bool:
     own = deployment.metadata.labels
     return has_istiods_labels(own) and labels.in_revision(own, revision)
-
-
-def _is_rolled_out(deployment: Deployment) -> bool:
-    status = deployment.status
-    return (
-        status.observed_generation >= deployment.metadata.generation
-        and status.updated_replicas == status.replicas
-    )
 
 
 def flag_problem(container: DeployedContainer, flag: Flag) -> tuple[str, bool]:

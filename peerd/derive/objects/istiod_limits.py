@@ -8,33 +8,24 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.names.narrow_names import is_narrow
-from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.objects.istiod_flags import needed_flags
+from peerd.derive.objects.istiod_flags import NEEDED_FLAGS
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.derive.problems import keyed
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
 from peerd.model.generated import IstiodFlags
-from peerd.model.keys import TAKEOVER
 from peerd.model.kube.istio import AuthorizationPolicy
-from peerd.model.mode import RunMode
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.trust_domains import Party
 
 
-def check_flags(flags: IstiodFlags, mode: RunMode) -> dict[str, Diagnostic]:
+def check_flags(flags: IstiodFlags) -> dict[str, Diagnostic]:
     if flags.safe:
         return keyed(flags.warnings)
-    needed = " and ".join(f"{each.name}={each.value}" for each in needed_flags(mode) if not each.effect)
+    needed = " and ".join(f"{each.name}={each.value}" for each in NEEDED_FLAGS if not each.effect)
     where = flags.where or "Deployment/istiod"
     return keyed([IstiodProblem.IstiodFlagsWrong(where, "spec.template", flags.problem, needed)])
-
-
-def check_takeover(_ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-    if not scoped.reach.takeover:
-        return {}
-    return keyed([IstiodProblem.TakeoverBesideIstiod(f"Service/{key}", TAKEOVER.field)])
 
 
 class MisreadPolicies:
@@ -77,7 +68,6 @@ class SidecarCallers:
     def __init__(
         self, engine: Engine, given: GivenNames, *, workloads: tuple[Collection[str, Workload], ...]
     ) -> None:
-        self._crosses_networks = given.settings.mode.istiod_is_multi_network
         imports = given.global_services.offers
         self._has_any = engine.distinct("whether sidecars miss imports", (imports,), self._unreached)
         self.by_namespace = sidecars = engine.aggregate(
@@ -88,15 +78,13 @@ class SidecarCallers:
     def _unreached(self, imported: Import) -> Iterable[str]:
         service = imported.service
         has_way = imported.bridged is not None or bool(imported.origin.sidecar_port and service.sidecars)
-        is_reached = imported.is_direct or (self._crosses_networks and has_way)
+        is_reached = imported.is_direct or has_way
         return () if is_reached or is_narrow(service.name) else (ONLY,)
 
     def _check(self, ctx: Context, namespace: str, _total: Total) -> dict[str, Diagnostic]:
         if ctx.get(self._has_any, ONLY) is None:
             return {}
         place, field = f"Namespace/{namespace}", "metadata.labels[istio-injection]"
-        if not self._crosses_networks:
-            return keyed([IstiodProblem.SidecarsStayInNetwork(place, field)])
         return keyed([IstiodProblem.SidecarsNeedBridge(place, field)])
 
 

@@ -85,7 +85,7 @@ class Policies:
         )
         self._unselective = engine.index("policies without a selector", self.wire, _scopes)
         self.diagnostics = (
-            *(IstiodGaps(engine, given).diagnostics if given.settings.mode.istiod_serves_ztunnels else ()),
+            *(IstiodGaps(engine, given).diagnostics if given.settings.mode.has_istiod else ()),
             engine.derive_many("trust domain diagnostics", self._domains, self._unused_alias),
             engine.derive_many(
                 "authorization policy diagnostics",

@@ -64,7 +64,7 @@ class UnlistedDomains:
 
         The ztunnels that istiod serves do not get the rule.
         """
-        if not self._given.settings.mode.istiod_serves_ztunnels:
+        if not self._given.settings.mode.has_istiod:
             return {}
         accepted = accepted_domains(ctx, self._given)
         if peer.trust_domain in accepted or peer.network != self._given.mesh.of(ctx).network:

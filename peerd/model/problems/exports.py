@@ -20,11 +20,6 @@ class ReachProblem(Area):
     guide = "reference/status.md#why-a-service-is-not-reachable"
 
     # From the worst to the mildest. No text has a count or names a Pod, so none changes in a rollout.
-    WaypointByAddress = Error[str](
-        "other clusters cannot reach it: waypoint {waypoint} accepts calls by address only",
-        "run peerd with --mode=addon, or remove the label",
-        "Waypoint",
-    )
     WaypointDown = Error[str](
         "its waypoint {waypoint} has no healthy Pod: other clusters cannot reach it through that waypoint",
         "repair the waypoint, or remove the label",

@@ -8,10 +8,6 @@ class HopProblem(Area):
 
     guide = "optional/local-hop.md"
 
-    HopBesideIstiod = Error[()](
-        "there is no local hop, because istiod serves the ztunnels and sends them straight to other clusters",
-        "run peerd with --mode=addon, or remove the annotation",
-    )
     HopEnvoyTooOld = Error[int](
         "there is no local hop, because the gateway's Envoy is too old",
         "set peerd's --envoy-image to Envoy 1.{minor} or later",

@@ -24,36 +24,22 @@ class IstiodProblem(Area):
         "remove the field, or check that calls between clusters go where you want",
         means="a field of the mesh configuration can change where calls go, and peerd does not read it",
     )
-    TakeoverBesideIstiod = Error[()](
-        "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities",
-        "run peerd with --mode=addon, or call its global name",
-    )
-    UnreadyPodsSkipped = Warn[str, str](
-        "{callers} in this cluster reach only its ready Pods by {host}",
+    UnreadyPodsSkipped = Warn[str](
+        "callers in this cluster reach only its ready Pods by {host}",
         "let them call the ordinary name; other clusters reach all Pods",
     )
     WaypointSkipsUnreadyPods = Warn[str](
         "its waypoint passes calls to {host} only to ready Pods",
         "label the Service istio.io/use-waypoint=none, if unready Pods need calls",
     )
-    IpFamilyIgnored = Warn[str, str](
-        "{callers} that call {host} in this network may reach its Pods on the other IP family",
+    IpFamilyIgnored = Warn[str](
+        "callers that call {host} in this network may reach its Pods on the other IP family",
         "let the program listen on both families",
-    )
-    SidecarsStayInNetwork = Warn[()](
-        "its Pods with a sidecar reach global names in this network only",
-        "move Pods that call other clusters to ambient, or run peerd with --mode=addon",
     )
     SidecarsNeedBridge = Warn[()](
         "its Pods with a sidecar do not reach all global services of other clusters",
         "move the callers to ambient, or annotate the called Services with peering.peerd.io/bridge, which"
         " works within one trust domain",
-    )
-    LinkLacksSidecarPort = Warn[int](
-        "since Istio 1.32, sidecars and ingress gateways reach this peer's bridged Services only over a"
-        " listener for its port {port}",
-        "add the listener {{name: sidecars, port: {port}, protocol: TLS, tls: {{mode: Passthrough}}}} and the"
-        " label networking.istio.io/gatewayPort={port}",
     )
     SidecarsNeedGatewayIp = Warn[str](
         "sidecars cannot call sidecars in cluster {cluster}: istiod needs an IP address for its gateway",
@@ -70,14 +56,6 @@ class IstiodProblem(Area):
         " STATIC or DNS",
     )
     GlobalNameNeedsSelector = Warn[str](EndpointsNotShared.text, "call the ordinary name, or add a selector")
-    RemoteEndpointsLeftOut = Warn[str](
-        "its global name has no endpoints of other clusters: {cause}",
-        "select its endpoints with a global Service instead; local endpoints are not affected",
-    )
-    AliasWithoutLocalEndpoints = Warn[str](
-        "{hosts} has no endpoints of this cluster: some clusters with this service lack that name",
-        "use the same aliases in all clusters, or use the global name",
-    )
     IngressCannotUseWaypoint = Warn[str](
         "ingress gateways cannot call {host}: istiod gives them no address to ask for",
         'a route to the Service itself works; for this name, write "false" if they may skip the waypoint',
@@ -104,17 +82,7 @@ class IstiodProblem(Area):
     )
     NameOnlyForPeers = Warn[str](
         "{names}: only other clusters reach it, because istiod cannot tell its endpoints from those of peers",
-        "call the ordinary name in this cluster, or run peerd with --mode=split",
-    )
-    NameNotForEnvoys = Warn[str](
-        "{names}: this cluster's waypoints, ingress gateways and sidecars do not reach it, because istiod"
-        " serves them",
-        "let them call the ordinary name; all other callers reach it",
-    )
-    WaypointsNeedSplit = Warn[str](
-        "calls do not reach the services of cluster {cluster} that have a waypoint: they need its"
-        " east-west gateway, even within one network",
-        "run peerd with --mode=addon, because istiod uses no gateway within one network",
+        "call the ordinary name in this cluster",
     )
     MirrorNotRead = Warn[str, str](
         "not every istiod follows the endpoints of cluster {cluster}: {cause}",

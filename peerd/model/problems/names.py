@@ -153,7 +153,7 @@ class NarrowNameProblem(Area):
     NameNeedsPortNumbers = Warn[str](
         "{names}: not made, because istiod cannot find the endpoints of such a name, and so not their"
         " named ports",
-        "write each targetPort as a number, or run peerd with --mode=split",
+        "write each targetPort as a number",
     )
 
 

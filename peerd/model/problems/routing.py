@@ -8,11 +8,6 @@ class SteeringProblem(Area):
 
     guide = "apps/steering.md"
 
-    SteeringSharesSelector = Warn[str, str](
-        "istiod cannot steer {callers} so: {text}",
-        "give both the same annotations, or make only one of them global",
-        means="two Services have the same selector, so istiod cannot steer their calls differently",
-    )
     SteeringSkipsSidecars = Warn[str, str](
         "istiod cannot steer {callers} so: {text}",
         "move these Pods to ambient mode",

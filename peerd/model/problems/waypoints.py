@@ -167,13 +167,6 @@ class WaypointProblem(Area):
         means="routes or traffic settings of the Service do not apply to its global name",
         remedy="attach them to the global name too, or call the ordinary name",
     )
-    WaypointsCouldLoop = Warn[str, str](
-        "while its Pods here are ready, {host} does not lead to other clusters' waypoints: because"
-        " of {cause},"
-        " they could send a request back",
-        "add the route that marks each request"
-        " (docs/apps/http-failover.md#retries-and-waypoints-in-several-clusters)",
-    )
     PeerMissesCallers = Warn[str, str](
         "calls to {service} do not go to {clusters}: a policy there refuses a whole principal, and would"
         " miss our callers, because this cluster lists other trust domains",
@@ -292,8 +285,4 @@ class WaypointProblem(Area):
     IngressEntersPeerWaypoint = Warn[str, str](
         "the requests of {route} skip our waypoint, but that of {clusters} may refuse them",
         IngressKeepsCallsHere.fix,
-    )
-    PortNeedsName = Warn[str](
-        "waypoints and ingress gateways do not reach other clusters by {host}, because its port has no name",
-        "name the port, for example http",
     )

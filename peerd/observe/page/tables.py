@@ -40,7 +40,7 @@ def calls(snapshot: Snapshot, choice: Choice) -> Table:
 
 
 def peers(snapshot: Snapshot, choice: Choice) -> Table:
-    command = "join" if snapshot.mode.has_mirrors else "multicluster link"
+    command = "join" if snapshot.mode.has_istiod else "multicluster link"
     return Table(
         "peers",
         "Peers",
@@ -168,7 +168,6 @@ def _serving(cluster: ServingCluster) -> Sequence[Content]:
 
 def clients(snapshot: Snapshot, missing: Sequence[MissingZtunnel]) -> Table:
     now = snapshot.taken_at
-    of_istiod = "the other proxies" if snapshot.mode.serves_ztunnels else "the ztunnels and waypoints"
     absent = [Row(verdicts.ztunnel(each).level, f"{each.pod} {each.node} ztunnel", each) for each in missing]
     return Table(
         "clients",
@@ -186,7 +185,9 @@ def clients(snapshot: Snapshot, missing: Sequence[MissingZtunnel]) -> Table:
         ],
         partial(_client, now),
         "No client is connected to this replica.",
-        f"istiod serves {of_istiod}: see `istioctl proxy-status`." if snapshot.mode.has_istiod else "",
+        "istiod serves the ztunnels and waypoints: see `istioctl proxy-status`."
+        if snapshot.mode.has_istiod
+        else "",
     )
 
 

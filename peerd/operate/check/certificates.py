@@ -37,7 +37,7 @@ def _external_ca(here: ClusterFacts) -> str:
 
 def _holder(here: ClusterFacts) -> str:
     """Return the object that holds the cluster's CA, or "" if that is an external CA's business."""
-    is_in_secret = not _external_ca(here) or not here.overview.mode.serves_ztunnels
+    is_in_secret = not _external_ca(here) or here.overview.mode.has_istiod
     return f"Secret/{here.system_namespaces[0]}/cacerts" if is_in_secret else ""
 
 

@@ -4,9 +4,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.derive.objects.istiod_flags import flag_problem, istiod_flags, needed_flags
+from peerd.derive.objects.istiod_flags import NEEDED_FLAGS, flag_problem, istiod_flags
 from peerd.model.diagnostic import Level
-from peerd.model.generated import IstiodFlags
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
 from peerd.model.mirror_secret import MirrorsView, is_mirror_secret
@@ -42,16 +41,12 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         yield only(Level.OK, "istiod's flags are right, as --istiod-flags says")
         return
     namespace = here.overview.system_namespace
-    revision = next((replica.revision for replica in here.replicas), "")
     trees = [tree for tree in here.items("istiod deployments") if tree["metadata"]["namespace"] == namespace]
     istiods = [msgspec.convert(without_nulls(tree), Deployment) for tree in trees]
-    # Mirrors cannot mislead an old Pod, so a rollout does not matter there.
-    before = IstiodFlags(safe=True) if mode.has_mirrors and istiods else None
-    revision = "" if revision == "default" else revision
-    flags = istiod_flags(istiods, namespace=namespace, revision=revision, mode=mode, before=before)
+    flags = istiod_flags(istiods, namespace=namespace)
     if flags.safe:
         # All revisions read the mirrors, so warn of a new one before proxies move to it.
-        findings = [finding_of(warning) for warning in flags.warnings if mode.has_mirrors]
+        findings = [finding_of(warning) for warning in flags.warnings]
         fine = "istiod's required flags are right" if flags.warnings else "istiod's flags are right"
         faults = tuple(advice(trees, mode))
         if faults:
@@ -62,7 +57,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     programs = [each.spec.template.spec.containers[0] for each in istiods if each.metadata.name == name]
     wrong = (
         f"{flag.name}={flag.value}"
-        for flag in needed_flags(mode)
+        for flag in NEEDED_FLAGS
         if flag.name == flags.flag or any(all(flag_problem(each, flag)) for each in programs)
     )
     set_flag = here.kubectl("set", "env", f"deployment/{name}", *wrong, "--namespace", namespace)
@@ -71,12 +66,10 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         flags.problem,
         flags.where,
         f"spec.template.spec.containers[discovery].env[{flags.flag}]" if flags.flag else "",
-        works="ordinary Services within this cluster"
-        if mode.has_mirrors
-        else "ordinary Services; global names reach only the endpoints in other clusters",
+        works="ordinary Services within this cluster",
         fix=f"{set_flag}, and set the same in istiod's Helm values"
         if flags.flag
-        else "wait for the rollout, or set --istiod-flags of peerd",
+        else "set --istiod-flags of peerd",
         code=IstiodProblem.IstiodFlagsWrong.code,
     )
     yield line_of([finding])

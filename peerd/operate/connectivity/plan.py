@@ -91,7 +91,7 @@ class Direction(Record, frozen=True):
 async def read_member(cluster: Cluster, number: int) -> Member:
     """Read a cluster that takes part in the test. Raises the same errors as `read_side`."""
     side = await read_side(cluster)
-    if side.overview.mode.has_mirrors and not await cluster.client.list(POD, labels="app=ztunnel"):
+    if side.overview.mode.has_istiod and not await cluster.client.list(POD, labels="app=ztunnel"):
         raise NotDoneError(
             f"{cluster}: it has no ztunnel, which the Pods of this test need; leave it out, and run"
             " `peerd check` for its links"
@@ -124,5 +124,5 @@ def gaps(members: Sequence[Member], directions: Sequence[Direction]) -> Iterator
                         f" `peerd check {member.side.cluster.option}`"
                     )
         if not own and not any(each.target is member for each in directions):
-            command = "join" if member.side.overview.mode.has_mirrors else "multicluster link"
+            command = "join" if member.side.overview.mode.has_istiod else "multicluster link"
             yield f"{member.name}: is linked to none of the other clusters; run `peerd {command}`"

@@ -407,7 +407,7 @@ class _Reader:
         elif "trustDomain" not in given and self._is_theirs:
             advice = (
                 "For a trust domain of its own, set trustDomain and trustedDomains"
-                if wanted.mode.serves_ztunnels
+                if not wanted.mode.has_istiod
                 else f"That changes the principals in policies ({_MIGRATION}#reach-one-trust-domain)"
             )
             yield (
@@ -419,7 +419,7 @@ class _Reader:
                 f"trustDomain {wanted.trust_domain}: ztunnels refuse calls from another trust domain; list"
                 " those of the other clusters in trustedDomains, or give all clusters the same one"
             )
-        if others and not wanted.mode.serves_ztunnels:
+        if others and wanted.mode.has_istiod:
             yield "trustedDomains: in this mode istiod signs, so this cluster cannot call their Pods"
         elif others and wanted.ca_address:
             yield "trustedDomains: the CA at caAddress signs, so this cluster cannot call their Pods"

@@ -151,7 +151,7 @@ class Preflight:
         needs = {}
         if not wanted.ca_is_istiod:
             needs[f"configmap {ROOTS_CONFIG_MAP}"] = "create that namespace, and install the CA first"
-        if wanted.mode.serves_ztunnels:
+        if not wanted.mode.has_istiod:
             values = next(each.values for each in planned if each.name == "peerd")
             needs[f"secret {shlex.quote(str(values.get('xdsSecret', 'istiod-tls')))}"] = (
                 "put a certificate for peerd's Service there, or name another in values.peerd.xdsSecret"

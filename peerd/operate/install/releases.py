@@ -95,7 +95,7 @@ class _Plan:
             **self._images(),
             **self._platform(),
         }
-        env = installed_flags(wanted.mode)
+        env = installed_flags()
         values = {
             "profile": "ambient",
             "revision": wanted.revision,
@@ -126,8 +126,7 @@ class _Plan:
 
     def ztunnel(self) -> Release:
         wanted = self._wanted
-        service = ("peerd" if wanted.mode.istiod_serves_only_envoys else "istiod") + self._suffix
-        address = f"{service}.{wanted.namespace}.svc:15012"
+        address = f"istiod{self._suffix}.{wanted.namespace}.svc:15012"
         values = {
             "tag": wanted.version,
             "revision": wanted.revision,

@@ -5,10 +5,9 @@ from collections.abc import Mapping
 
 import msgspec
 
-from peerd.derive.objects.istiod_flags import Flag, flag_problem, needed_flags
+from peerd.derive.objects.istiod_flags import NEEDED_FLAGS, Flag, flag_problem
 from peerd.model.documents import write_yaml
 from peerd.model.kube.core import DeployedContainer
-from peerd.model.mode import RunMode
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.install.running_istio import PROXY_NETWORK
 from peerd.operate.join.journal import NAME
@@ -71,7 +70,7 @@ def wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
     """Return the flags that an istiod needs, and why we cannot set them."""
     container = msgspec.convert(next(containers(tree)), DeployedContainer)
     wrong: dict[str, str | None] = {}
-    for flag in (*needed_flags(RunMode.ADDON), *([] if site.istio.ztunnels else [AMBIENT])):
+    for flag in (*NEEDED_FLAGS, *([] if site.istio.ztunnels else [AMBIENT])):
         problem, is_known = flag_problem(container, flag)
         if not is_known:
             return {}, f"Deployment {key_of(tree)}: {problem}; set it to {flag.value} in `env`"

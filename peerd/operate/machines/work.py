@@ -56,7 +56,7 @@ class ControlPlane(Record, frozen=True):
 
 async def _read_control_plane(cluster: Cluster) -> ControlPlane:
     overview = await read_overview(cluster)
-    return ControlPlane(overview, await read_istio(cluster) if overview.mode.has_mirrors else None)
+    return ControlPlane(overview, await read_istio(cluster) if overview.mode.has_istiod else None)
 
 
 async def plan(cluster: Cluster, machine: Machine) -> tuple[ControlPlane, list[tuple[Resource, Tree]]]:
@@ -68,11 +68,6 @@ async def plan(cluster: Cluster, machine: Machine) -> tuple[ControlPlane, list[t
     """
     plane = await _read_control_plane(cluster)
     overview, istio = plane.overview, plane.istio
-    if istio is None and not overview.mode.serves_ztunnels:
-        raise NotDoneError(
-            f"context {cluster.context}: mode {overview.mode} has no machines; move the cluster to mode addon"
-            " (docs/platform/migration.md)"
-        )
     if ca_address := (istio or overview).ca_address:
         raise NotDoneError(
             f"context {cluster.context}: the CA at {ca_address} signs in this cluster, and machines get their"
@@ -176,7 +171,7 @@ async def renew(
 async def table(cluster: Cluster) -> list[list[str]]:
     """Return a row for each machine. Raises ApiError, ApiUnreachableError and PageError."""
     overview = await read_overview(cluster)
-    if overview.mode.has_mirrors:
+    if overview.mode.has_istiod:
         connected = await istiod.connected_proxies(cluster, overview.system_namespace)
     else:
         pages = await asyncio.gather(*(SYNCZ.read(cluster, each) for each in await find_replicas(cluster)))

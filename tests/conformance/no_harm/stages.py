@@ -6,7 +6,6 @@ from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
 from peerd.model.keys import AUTO_ALLOCATE
 from peerd.model.mirror import IDENTITIES
-from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT, LISTENER, ROUTE
 from tests.conformance.no_harm.meshes import PEERS
 from tests.conformance.no_harm.traffic import SIDECAR_SCOPE, edge
@@ -33,7 +32,7 @@ QUIET_FLAGS = {
     "PILOT_ENABLE_GATEWAY_API_STATUS": "false",
     "PILOT_MAX_REQUESTS_PER_SECOND": "1000",
 }
-_NOT_JOINED = {flag: "false" for flag in installed_flags(RunMode.ADDON) if "MULTI_NETWORK" in flag}
+_NOT_JOINED = {flag: "false" for flag in installed_flags() if "MULTI_NETWORK" in flag}
 
 
 @dataclass

@@ -25,4 +25,4 @@ def deployment(*env, name="istiod", labels=None, updated=2, env_from=(), contain
 
 
 def read(*deployments, revision="", before=None, mode=RunMode.BESIDE):
-    return istiod_flags(deployments, namespace="istio-system", revision=revision, mode=mode, before=before)
+    return istiod_flags(deployments, namespace="istio-system", before=before)

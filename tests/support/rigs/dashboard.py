@@ -39,10 +39,10 @@ class Dashboard:
         self.names = self.mesh.east.world.served_names
         self.history = History(self, "east", self.names)
         streams = [stream(f"peerd-{name}.istio-system", kind="peer", cluster=name) for name in ADDRESSES]
-        streams += [stream(node="n")] if mode.serves_ztunnels else []
+        streams += [stream(node="n")] if not mode.has_istiod else []
         self.snapshot = snapshot(mode=mode, network="east", streams=tuple(streams), **settings)
         self.put_west()
-        if mode.has_mirrors:
+        if mode.has_istiod:
             self.let_istiod_read("west", "north")
 
     def time(self):

@@ -36,7 +36,7 @@ from tests.support.rigs.clusters import Cluster, put, remote_gateway, system
 
 
 def store_of(cluster):
-    sends = cluster.world.mesh.settings.mode.serves_ztunnels
+    sends = not cluster.world.mesh.settings.mode.has_istiod
     store = ResourceStore((ADDRESS, AUTHORIZATION), "test", sends_addresses=sends)
     addresses, policies = cluster.addresses.items(), cluster.policies.items()
     if sends:

@@ -24,7 +24,7 @@ class Replica:
         self._writer = Writer(KubeClient(self.api), clock=self._clock, source=random.Random(1))
         self.entries = GeneratedEntries(self._writer, AlwaysAllowed(), lambda _changes: None, self._clock)
         self.objects = {}
-        self.untaken, self.silent, self.unsynced = set(), set(), set()
+        self.silent, self.unsynced = set(), set()
         self.refused = ""  # the plural of a kind that cannot be written
         self._given = {field: {} for field in ("generated", "federation", "mirrors", "mirrored")}
         self.api.changed, self.api.before = self._watch, self._admit
@@ -45,7 +45,6 @@ class Replica:
     async def work(self, seconds=5):
         if self._cluster is not None:
             self.entries.committed(Commit(1, **{field: self._changes(field) for field in self._given}))
-            self.entries.mirrors_taken(frozenset(self.untaken))
         for _ in range(seconds):
             self.entries.delete_unused(frozenset(self.silent), frozenset(self.silent | self.unsynced))
             await self._writer.work()

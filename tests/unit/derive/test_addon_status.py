@@ -9,7 +9,6 @@ import pytest
 from peerd.derive.objects.istiod_flags import installed_flags, istiod_flags
 from peerd.model.changes import IstiodChange, MirrorSyncChange
 from peerd.model.kube.core import Deployment
-from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Probed, ProbedAddress
 from peerd.model.service_details import DETAILS
 from peerd.publish.service_conditions import FEDERATED, ROUTED, service_conditions
@@ -324,7 +323,7 @@ def test_a_subset_by_network_is_reported_where_it_misses_sidecars():
 
 def istiods(*, image="pilot:1.30.3", **has_flags):
     """Return what peerd reads from one Deployment for each revision."""
-    flags = [{"name": name, "value": value} for name, value in installed_flags(RunMode.ADDON).items()]
+    flags = [{"name": name, "value": value} for name, value in installed_flags().items()]
     deployments = []
     for revision, is_right in has_flags.items():
         spec = {"containers": [{"name": "discovery", "image": image, "env": flags * is_right}]}
@@ -332,7 +331,7 @@ def istiods(*, image="pilot:1.30.3", **has_flags):
         deployments.append(
             msgspec.convert({"metadata": meta, "spec": {"template": {"spec": spec}}}, Deployment)
         )
-    return IstiodChange(istiod_flags(deployments, namespace="", revision="default", mode=RunMode.ADDON))
+    return IstiodChange(istiod_flags(deployments, namespace=""))
 
 
 def proxy(number, app, revision):

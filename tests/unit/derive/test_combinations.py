@@ -72,5 +72,5 @@ def test_weights_are_refused_behind_our_waypoint_and_for_calls_that_stay_on_the_
         ([*reviews("east"), steered(spec={"internalTrafficPolicy": "Local"})], "SteeringStaysOnNode"),
     ):
         mesh = Mesh([IstiodChange(SAFE), shop(weights="east=1,west=1"), *objects], mode=mode)
-        is_steered = mode.has_mirrors and code == "SteeringBehindWaypoint"  # test_peer_waypoints.py
+        is_steered = mode.has_istiod and code == "SteeringBehindWaypoint"  # test_peer_waypoints.py
         assert (code in mesh.east.codes(SERVICE)) != is_steered

@@ -80,7 +80,7 @@ def test_other_hosts_cause_no_entry():
 
 
 def test_a_mesh_configuration_that_peerd_does_not_read_may_name_any_host():
-    variables = installed_flags(RunMode.ADDON) | {"SHARED_MESH_CONFIG": "common"}
+    variables = installed_flags() | {"SHARED_MESH_CONFIG": "common"}
     istiod = deployment(*({"name": name, "value": value} for name, value in variables.items()))
     mesh = mesh_of()
     mesh.east.apply([IstiodChange(read(istiod, mode=RunMode.ADDON))])

@@ -45,7 +45,7 @@ def untouched(mode):
     mesh = Neighbours(mode=mode)
     if mode is RunMode.ADDON:  # anybody's first route to a global name brings its entries
         mesh.east.apply([routed(name.host) for name in mesh.east.federation.values()])
-    parts = ("hop_routes", "hop_replicas") if mode.serves_ztunnels else ()
+    parts = ("hop_routes", "hop_replicas") if not mode.has_istiod else ()
     assert all(mesh.east.parts[part] for part in (*parts, "gateway_bridges", "generated"))
     assert any(key[1] == "pods" for key in mesh.east.mirrored) == (mode is RunMode.ADDON)
     return mesh, served(mesh), seen_by_clients(mesh.east)

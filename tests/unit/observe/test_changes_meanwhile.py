@@ -41,7 +41,7 @@ class Churn:
     def __init__(self, seed, mode):
         self.random, self._mesh = Random(seed), RandomMesh(seed)
         self.world = World(Settings(cluster_id="east", mode=mode))
-        self.store = ResourceStore((ADDRESS, AUTHORIZATION), "test", sends_addresses=mode.serves_ztunnels)
+        self.store = ResourceStore((ADDRESS, AUTHORIZATION), "test", sends_addresses=not mode.has_istiod)
         self.history = History(self, "east", self.world.served_names)
         self.commits = 0
         self._steps = self._change()

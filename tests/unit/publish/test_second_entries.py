@@ -29,7 +29,6 @@ async def exists_at(rig, now):
 
 async def started(api, wanted=WANTED, silent=NOBODY):
     rig = Process(api)
-    rig.kept.mirrors_taken(NOBODY)
     rig.kept.update(wanted)
     rig.kept.start(silent)
     await rig.settle()

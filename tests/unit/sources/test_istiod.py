@@ -9,7 +9,6 @@ from peerd.kube.messages import ObjectVersion
 from peerd.kube.watched_server import WatchedServer
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.mode import RunMode
 from peerd.sources.istiod import IstiodWatch
 from tests.support.fakes.istiod_stand_in import RIGHT, deployment
 
@@ -29,7 +28,7 @@ class Rig:
     def __init__(self):
         self.reported = []
         server = WatchedServer(None, "istio-system", random.Random(1))
-        self.watch = IstiodWatch(server, "", RunMode.BESIDE, self.reported.append)
+        self.watch = IstiodWatch(server, "", self.reported.append)
 
     def put(self, tree, *, event=False):
         raw = {"type": "MODIFIED", "object": tree} if event else tree

@@ -20,7 +20,6 @@ from envoy.service.discovery.v3.discovery_pb2 import DeltaDiscoveryRequest
 
 from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.model.address import Service, Workload
-from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, CLUSTER, ENDPOINT
 from peerd.xds.core.address import decode_address
 from tests.support.apiserver import ApiServer
@@ -84,7 +83,7 @@ class Istiod:
         config.write_text(yaml.safe_dump({**MESH, **(mesh or {})}))
         program = Path(_CHECKOUT).absolute() / "out/pilot-discovery"
         self._command = [program, *arguments(api.kubeconfig(), cluster, config, ports)]
-        self._flags = {**ENVIRONMENT, **installed_flags(RunMode.ADDON), **(flags or {})}
+        self._flags = {**ENVIRONMENT, **installed_flags(), **(flags or {})}
         self._metadata = {
             "CLUSTER_ID": cluster,
             "NETWORK": f"{cluster}-net" if network is None else network,

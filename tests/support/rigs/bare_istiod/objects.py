@@ -1,7 +1,6 @@
 """Objects for a bare API server, where no controller makes EndpointSlices or the Pods of a Gateway."""
 
 from peerd.derive.objects.istiod_flags import installed_flags
-from peerd.model.mode import RunMode
 from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer
 from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object, namespace, pod, service
@@ -24,7 +23,7 @@ def create(api: ApiServer, *manifests: Tree) -> None:
 
 def system(network: str) -> list[Tree]:
     """Return the system namespace, and the Deployment in which peerd reads istiod's flags."""
-    flags = [{"name": name, "value": value} for name, value in installed_flags(RunMode.ADDON).items()]
+    flags = [{"name": name, "value": value} for name, value in installed_flags().items()]
     return [
         namespace(SYSTEM, {"topology.istio.io/network": network}),
         deployment("istiod", {"name": "discovery", "image": "pilot", "env": flags}),
