@@ -14,7 +14,7 @@ from peerd.operate.clusters import open_clusters
 from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.machines.objects import Machine, Port, objects_of
-from tests.promises.samples import NINTH
+from tests.promises.samples import V0_9
 from tests.support.builders.cards import overview
 from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object, pod
 from tests.support.oracles import rbac
@@ -118,11 +118,11 @@ async def test_a_machine_renews_its_token_and_its_roots_until_it_is_removed(east
 
 
 async def test_a_machine_of_0_9_0_keeps_renewing_its_token_with_its_own_script(east):
-    east.put(*json.loads((NINTH / "machine-objects.json").read_text()))
+    east.put(*json.loads((V0_9 / "machine-objects.json").read_text()))
     await east.renew()
     await east.add()
     credentials = shutil.ignore_patterns("token", "token-request.json", "*.pem")
-    shutil.copytree(NINTH / "machine", east.scripts.folder, ignore=credentials, dirs_exist_ok=True)
+    shutil.copytree(V0_9 / "machine", east.scripts.folder, ignore=credentials, dirs_exist_ok=True)
     first = east.file("token")
     eventually(lambda: east.run_renewal().returncode == 0)
     assert east.file("token") != first

@@ -1,12 +1,11 @@
-"""Loads the samples that released commits wrote, and runs a peerd on them.
+"""Loads the samples that releases wrote, and runs a peerd on them.
 
-The files beside this one come from commit 2cf9844, and those in a folder with a commit's name come from that
-commit. Never edit a sample, and never write it again with newer code. From 31d59e47 on, `released.json` lists
-only what that commit added. The keys and tokens in the samples were made for them, and protect nothing.
+A folder has the name of the commit that wrote it. The samples beside this file come from commit 2cf9844.
+We keep the oldest sample of each stored shape, and all that the last release stores. Never edit a sample,
+and never write it again with newer code. Their keys and tokens were made for them, and protect nothing.
 """
 
 import asyncio
-import json
 import shutil
 from pathlib import Path
 
@@ -20,34 +19,16 @@ from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import PATIENCE
 
 HERE = Path(__file__).parent
-SECOND = HERE / "e8cff3d2"
-THIRD = HERE / "31d59e47"
-FOURTH = HERE / "e6ece763"
-FIFTH = HERE / "2061d1de"
-SIXTH = HERE / "106a1e52"
-SEVENTH = HERE / "eb334267"
-EIGHTH = HERE / "206d294b"
-NINTH = HERE / "1beea571"
-TENTH = HERE / "07be867e"
-ELEVENTH = HERE / "87190f58"
-RELEASES = {
-    "2cf9844": json.loads((HERE / "released.json").read_text()),
-    "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
-    "31d59e47": json.loads((THIRD / "released.json").read_text()),
-    "e6ece763": json.loads((FOURTH / "released.json").read_text()),
-    "2061d1de": json.loads((FIFTH / "released.json").read_text()),
-    "106a1e52": json.loads((SIXTH / "released.json").read_text()),
-    "eb334267": json.loads((SEVENTH / "released.json").read_text()),
-    "206d294b": json.loads((EIGHTH / "released.json").read_text()),
-    "1beea571": json.loads((NINTH / "released.json").read_text()),
-    "07be867e": json.loads((TENTH / "released.json").read_text()),
-    "87190f58": json.loads((ELEVENTH / "released.json").read_text()),
-}
-
-
-def promised(kind):
-    """Return the names of one kind from all releases."""
-    return sorted({name for release in RELEASES.values() for name in release.get(kind, ())})
+V0_2 = HERE / "e8cff3d2"
+V0_3 = HERE / "31d59e47"
+V0_4 = HERE / "e6ece763"
+V0_5 = HERE / "2061d1de"
+V0_6 = HERE / "106a1e52"
+V0_7 = HERE / "eb334267"
+V0_8 = HERE / "206d294b"
+V0_9 = HERE / "1beea571"
+V0_10 = HERE / "07be867e"
+V0_12 = HERE / "83b445df"
 
 
 class _NoPeers(SystemNetwork):
@@ -97,18 +78,6 @@ class Restored(Cluster):
         self.bound = await self.peerd.start()
         async with asyncio.timeout(PATIENCE):
             await self.peerd.ready()
-
-
-def paths(value, before=""):
-    """Return the path of each field, such as `peers.state`. Keys that are type URLs become `<type>`."""
-    if isinstance(value, dict):
-        for key, inner in value.items():
-            name = "<type>" if key.startswith("type.googleapis") else key
-            yield before + name
-            yield from paths(inner, f"{before}{name}.")
-    elif isinstance(value, list):
-        for inner in value:
-            yield from paths(inner, before)
 
 
 SETTINGS = {

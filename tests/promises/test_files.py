@@ -19,13 +19,13 @@ from peerd.operate.install.install_file import read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.machines.folder import read_owner
 from peerd.operate.machines.objects import read_machine
-from tests.promises.samples import HERE, RELEASES, SECOND, contains
+from tests.promises.samples import HERE, V0_2, contains
 
-MACHINE = json.loads((SECOND / "machine-objects.json").read_text())
+MACHINE = json.loads((V0_2 / "machine-objects.json").read_text())
 
 
 def samples(pattern):
-    files = sorted(file for commit in RELEASES for file in (HERE / commit).glob(pattern))
+    files = sorted(HERE.glob(f"*/{pattern}"))
     return pytest.mark.parametrize("file", files, ids=lambda file: f"{file.parent.name}/{file.name}")
 
 
@@ -54,7 +54,7 @@ def test_a_released_description_installs_the_same_releases_with_the_same_values(
         "https://blob.istio.io/istio-release/charts": "https://istio-release.storage.googleapis.com/charts",
         "": "manifests/charts",
     }
-    for release in now.values() if file.parent == SECOND else ():
+    for release in now.values() if file.parent == V0_2 else ():
         release["charts"] = earlier.get(release["charts"], release["charts"])
     then = json.loads(file.with_name("description-releases.json").read_text())[file.name]
     for name in then.keys() & {"peerd", "peering"}:
@@ -76,7 +76,7 @@ async def test_the_script_of_a_released_machine_is_accepted_as_that_machine(
     east = new_peerd("east")
     read = [each for each in MACHINE if each["kind"] in {"Namespace", "WorkloadEntry", "ServiceEntry"}]
     east.write("machine", "\n---\n".join(map(json.dumps, read)))
-    folder = shutil.copytree(SECOND / "machine", tmp_path / "machine")
+    folder = shutil.copytree(V0_2 / "machine", tmp_path / "machine")
     shutil.copy(certificates / "root-cert.pem", folder)
     token = local_tokens.service_account_token(east._issuer, "shop", "legacy", time.time())
     (folder / "token").write_text(token)

@@ -14,12 +14,12 @@ from peerd.mirror.readers import IstiodReaders
 from peerd.mirror.reconciler import SecretReconciler
 from peerd.mirror.secret import MirrorSecret
 from peerd.model.mirror_secret import MirrorsView
-from tests.promises.samples import FIFTH, SEVENTH, contains
+from tests.promises.samples import V0_5, V0_7, V0_12, contains
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.waiting import background
 
-RELEASED = json.loads((FIFTH / "mirrors.json").read_text())
+RELEASES = {folder.name: json.loads((folder / "mirrors.json").read_text()) for folder in (V0_5, V0_12)}
 
 
 async def read(tree):
@@ -38,21 +38,29 @@ def changes(secret, mirrors, url, now):
     return keeper.changes({name: PeerSyncState() for name in mirrors})
 
 
-@pytest.mark.parametrize("situation", RELEASED["secrets"])
-async def test_the_secret_is_read_completely_and_needs_no_change(situation):
-    secret = await read(RELEASED["secrets"][situation])
-    (entry,), (report,) = secret.entries.values(), secret.reports.values()
-    assert (entry.name, list(report.readers)) == ("west", [entry.reader_key])
-    assert (secret.links, secret.taken) == ({"istio-system/peer-west": "west"}, {"west": True})
-    assert changes(secret, ["west"], RELEASED["page"]["url"], RELEASED["at"]) == {}
+@pytest.mark.parametrize(
+    ("release", "situation"),
+    [(name, each) for name, sample in RELEASES.items() for each in sample["secrets"]],
+)
+async def test_the_secret_is_read_completely_and_needs_no_change(release, situation):
+    released = RELEASES[release]
+    secret = await read(released["secrets"][situation])
+    entries, (report,) = secret.entries.values(), secret.reports.values()
+    mirrors = sorted(entry.name for entry in entries)
+    assert mirrors == (["west"] if release == V0_5.name else [IDENTITY_MIRROR, "west"])
+    assert set(report.readers) == {entry.reader_key for entry in entries}
+    assert (secret.links, secret.taken["west"]) == ({"istio-system/peer-west": "west"}, True)
+    assert changes(secret, mirrors, released["page"]["url"], released["at"]) == {}
 
 
 async def test_the_mirror_of_identities_stays_and_the_probes_of_released_replicas_are_read():
-    released = json.loads((SEVENTH / "mirrors.json").read_text())
+    released = json.loads((V0_7 / "mirrors.json").read_text())
     secret = await read(released["secret"])
     assert contains(msgspec.to_builtins(secret.probes), released["probes"])
     assert changes(secret, ["west", IDENTITY_MIRROR], released["url"], released["at"]) == {}
 
 
-def test_the_page_of_the_mirrors_keeps_its_fields():
-    assert contains(msgspec.to_builtins(msgspec.convert(RELEASED["page"], MirrorsView)), RELEASED["page"])
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_page_of_the_mirrors_keeps_its_fields(release):
+    page = RELEASES[release]["page"]
+    assert contains(msgspec.to_builtins(msgspec.convert(page, MirrorsView)), page)

@@ -17,15 +17,15 @@ from peerd.peering.renewals.pins import Pins
 from peerd.peering.renewals.records import read_records, write_records
 from peerd.peering.renewals.stores import KEY, InObject
 from peerd.transport.tls import FixedTls, TlsMaterial
-from tests.promises.samples import FIFTH, SIXTH, contains
+from tests.promises.samples import V0_5, V0_6, V0_12, contains
 from tests.support.builders.audiences import system
 from tests.support.builders.identities import PEERD
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.rigs.clusters import put
 
-RELEASES = {folder.name: json.loads((folder / "renewals.json").read_text()) for folder in (FIFTH, SIXTH)}
-WITH_RESTORES = RELEASES[SIXTH.name]
+RELEASES = {folder.name: json.loads((folder / "renewals.json").read_text()) for folder in (V0_5, V0_6, V0_12)}
+WITH_RESTORES = RELEASES[V0_6.name]
 every_release = pytest.mark.parametrize("released", RELEASES.values(), ids=list(RELEASES))
 
 

@@ -19,15 +19,16 @@ from peerd.observe import debug, metrics
 from peerd.observe.names import names_page
 from peerd.publish.gateway_conditions import CONNECTED, drained_in
 from peerd.publish.service_conditions import ROUTED
-from tests.promises.samples import ELEVENTH, TENTH, contains, paths, promised
+from tests.promises.names import paths, promised
+from tests.promises.samples import V0_10, V0_12, contains
 from tests.support.builders.page_facts import peer, snapshot
 from tests.support.rigs.on_call import OnCall
 from tests.support.rigs.routing import FAILING
 
-RELEASED = json.loads((TENTH / "statuses.json").read_text())
+RELEASED = json.loads((V0_10 / "statuses.json").read_text())
 SERVICES = {
     (folder.name, situation): service
-    for folder in (TENTH, ELEVENTH)
+    for folder in (V0_10, V0_12)
     for situation, service in json.loads((folder / "statuses.json").read_text())["services"].items()
 }
 MOVES = {
@@ -49,7 +50,7 @@ def test_the_details_of_a_service_are_read_completely(release, situation):
 
 
 @pytest.mark.parametrize("situation", MOVES)
-@pytest.mark.parametrize("release", [TENTH.name, ELEVENTH.name])
+@pytest.mark.parametrize("release", [V0_10.name, V0_12.name])
 async def test_calls_that_have_moved_keep_their_cause_and_their_time(release, situation):
     east, service = OnCall(), SERVICES[release, situation]
     began = datetime.fromisoformat(condition(service["status"], ROUTED)["lastTransitionTime"]).timestamp()

@@ -1,9 +1,10 @@
-"""The state directories, generated objects and debug pages of every release are still compatible."""
+"""Released state directories and generated objects still open, and the debug pages keep their fields."""
 
 import asyncio
 import json
 import shutil
 import time
+from contextlib import asynccontextmanager
 
 import msgspec
 import pytest
@@ -23,26 +24,8 @@ from peerd.peering.core.snapshot import decode_snapshot
 from peerd.peering.persistence import ImportJournal
 from peerd.publish.snapshot_stores import InConfigMap
 from peerd.sources.decode import decode_tree
-from tests.promises.samples import (
-    EIGHTH,
-    ELEVENTH,
-    FIFTH,
-    FOURTH,
-    HERE,
-    NINTH,
-    RELEASES,
-    SECOND,
-    SETTINGS,
-    SEVENTH,
-    SIXTH,
-    TENTH,
-    THIRD,
-    Restored,
-    contains,
-    paths,
-    promised,
-    served,
-)
+from tests.promises.names import paths, promised
+from tests.promises.samples import HERE, SETTINGS, V0_2, V0_3, V0_5, V0_12, Restored, contains, served
 from tests.support.builders.generated_objects import NOBODY, NORTH, Process, endpoints, entry, puts
 from tests.support.builders.manifests import remote_gateway
 from tests.support.fakes.fake_objects import FakeObjects
@@ -53,36 +36,38 @@ from tests.support.waiting import until
 
 STATES = {
     "2cf9844": (HERE / "state-1", {}),
-    "e8cff3d2": (SECOND / "state", SETTINGS),
-    "31d59e47": (THIRD / "state", {"share_view": "on", "count_traffic": "off", "heartbeat_seconds": 300}),
-    "e6ece763": (FOURTH / "state", {"share_view": "on", "count_traffic": "off"}),
-    "2061d1de": (FIFTH / "state", {"share_view": "on", "count_traffic": "off"}),
-    "106a1e52": (SIXTH / "state", {"share_view": "on", "count_traffic": "off"}),
-    "eb334267": (SEVENTH / "state", {"share_view": "on", "count_traffic": "off"}),
-    "206d294b": (EIGHTH / "state", {"share_view": "on", "count_traffic": "off"}),
-    "1beea571": (NINTH / "state", {"share_view": "on", "count_traffic": "off"}),
-    "07be867e": (TENTH / "state", {"share_view": "on", "count_traffic": "off"}),
-    "87190f58": (ELEVENTH / "state", {"share_view": "on", "count_traffic": "off"}),
+    "e8cff3d2": (V0_2 / "state", SETTINGS),
+    "31d59e47": (V0_3 / "state", {"share_view": "on", "count_traffic": "off", "heartbeat_seconds": 300}),
+    "2061d1de": (V0_5 / "state", {"share_view": "on", "count_traffic": "off"}),
+    "83b445df": (V0_12 / "state", {"share_view": "on", "count_traffic": "off"}),
 }
-GENERATED = json.loads((SECOND / "generated.json").read_text())
-EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
-THIRD_GENERATED = json.loads((THIRD / "generated.json").read_text())
-THIRD_EXPECTED = json.loads((THIRD / "state" / "expected.json").read_text())
+GENERATED = json.loads((V0_2 / "generated.json").read_text())
+EXPECTED = json.loads((V0_2 / "state" / "expected.json").read_text())
+THIRD_GENERATED = json.loads((V0_3 / "generated.json").read_text())
+THIRD_EXPECTED = json.loads((V0_3 / "state" / "expected.json").read_text())
 LONGEST = Longest(seconds=90 * 24 * 3600, until=4_102_444_800)
 
 
-@pytest.fixture
-async def east(release, tmp_path, certificates):
+@asynccontextmanager
+async def restored(release, root, certificates):
     """Run the current peerd on the state directory of *release*."""
     sample, settings = STATES[release]
-    cluster = Restored(sample, tmp_path / "east", certificates, **settings)
+    cluster = Restored(sample, root / release, certificates, **settings)
     if release == "31d59e47":  # the policies of a stale peer are not compared
         journal = ImportJournal(cluster.state / "imports")
         journal.set_heartbeat(journal.load()[0].peer, time.time())
         journal.close()
     await cluster.start()
-    yield cluster
-    await cluster.close()
+    try:
+        yield cluster
+    finally:
+        await cluster.close()
+
+
+@pytest.fixture
+async def east(release, tmp_path, certificates):
+    async with restored(release, tmp_path, certificates) as cluster:
+        yield cluster
 
 
 @pytest.mark.parametrize("release", ["2cf9844"])
@@ -116,10 +101,10 @@ async def test_a_state_directory_with_an_automatic_link_is_read_completely(east)
 @pytest.mark.parametrize("place", ["state directory", "snapshot"])
 async def test_imports_inventories_and_trusted_domains_are_restored(place, tmp_path, certificates):
     """The imports have names for one Pod and for one cluster. The service legacy is from an inventory."""
-    east = Restored(THIRD / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
+    east = Restored(V0_3 / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
     if place == "snapshot":
         (east.state / "imports").unlink()
-        shutil.copy(THIRD / "snapshot", tmp_path)
+        shutil.copy(V0_3 / "snapshot", tmp_path)
     await east.start()
     try:
         assert served(await east.ztunnel()) == THIRD_EXPECTED["served"]
@@ -128,22 +113,7 @@ async def test_imports_inventories_and_trusted_domains_are_restored(place, tmp_p
         await east.close()
 
 
-@pytest.mark.parametrize("release", ["e6ece763"])
-async def test_a_stored_import_keeps_its_closed_names_and_its_waypoints_digest(east, tmp_path):
-    expected = json.loads((FOURTH / "state" / "expected.json").read_text())
-    assert served(await east.ztunnel()) == expected["served"]
-    journal = ImportJournal(tmp_path / shutil.copy(FOURTH / "state" / "imports", tmp_path))
-    (west,) = journal.load()
-    journal.close()
-    protection = {
-        stored.name: msgspec.to_builtins(decode_federated_service(stored.payload).protection)
-        for stored in west.resources
-        if stored.type_url == FEDERATED_SERVICE
-    }
-    assert contains(protection, expected["protection"])
-
-
-@pytest.mark.parametrize("release", ["2061d1de", "106a1e52"])
+@pytest.mark.parametrize("release", ["2061d1de"])
 async def test_a_state_directory_keeps_a_moved_pin(east, release):
     """Both clusters have renewed their CAs. The link still pins west's first one."""
     expected = json.loads((HERE / release / "state" / "expected.json").read_text())
@@ -152,16 +122,14 @@ async def test_a_state_directory_keeps_a_moved_pin(east, release):
     assert west["pinnedIssuers"][0] == expected["cas"]["west"][1]
 
 
-@pytest.mark.parametrize("release", ["eb334267", "206d294b", "1beea571", "07be867e", "87190f58"])
+@pytest.mark.parametrize("release", ["83b445df"])
 async def test_a_state_directory_keeps_its_addresses_and_imports(east, release):
     expected = json.loads((HERE / release / "state" / "expected.json").read_text())
     assert served(await east.ztunnel()) == expected["served"]
 
 
-@pytest.mark.parametrize(
-    "folder", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH], ids=lambda folder: folder.name
-)
-async def test_a_snapshot_is_restored(folder, tmp_path, certificates):
+async def test_a_snapshot_is_restored(tmp_path, certificates):
+    folder = V0_12
     expected = json.loads((folder / "state" / "expected.json").read_text())
     east = Restored(folder / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
     (east.state / "imports").unlink()
@@ -174,14 +142,14 @@ async def test_a_snapshot_is_restored(folder, tmp_path, certificates):
 
 
 def test_a_snapshot_says_which_services_have_only_unready_pods():
-    (west,) = decode_snapshot((TENTH / "snapshot").read_bytes()).values()
+    (west,) = decode_snapshot((V0_12 / "snapshot").read_bytes()).values()
     payloads = (each.payload for each in west.stored(0).resources if each.type_url == FEDERATED_SERVICE)
     unready = {service.name: service.pods_unready for service in map(decode_federated_service, payloads)}
-    assert unready == {"cart": False, "orders": True}
+    assert unready == {"cart": False, "orders": False, "stock": True}
 
 
 def test_a_snapshot_says_which_ports_the_pods_have():
-    (west,) = decode_snapshot((ELEVENTH / "snapshot").read_bytes()).values()
+    (west,) = decode_snapshot((V0_12 / "snapshot").read_bytes()).values()
     payloads = (each.payload for each in west.stored(0).resources if each.type_url == FEDERATED_SERVICE)
     (orders,) = (service for service in map(decode_federated_service, payloads) if service.name == "orders")
     assert [sorted(each.ports) for each in orders.port_sets] == [[80, 9090], [9090]]
@@ -199,7 +167,7 @@ async def test_the_config_map_of_imports_keeps_every_field_of_its_services():
         assert contains(*(MessageToDict(peering_pb2.FederatedService.FromString(each)) for each in both))
 
 
-@pytest.mark.parametrize(("folder", "expected"), [(SECOND, EXPECTED), (THIRD, THIRD_EXPECTED)])
+@pytest.mark.parametrize(("folder", "expected"), [(V0_2, EXPECTED), (V0_3, THIRD_EXPECTED)])
 def test_stored_imports_keep_every_resource_and_the_history_of_the_gateway(folder, expected, tmp_path):
     journal = ImportJournal(tmp_path / shutil.copy(folder / "state" / "imports", tmp_path))
     (west,) = journal.load()
@@ -209,27 +177,29 @@ def test_stored_imports_keep_every_resource_and_the_history_of_the_gateway(folde
     assert contains(msgspec.to_builtins(west.origin), expected.get("origin"))
 
 
-@pytest.mark.parametrize("release", RELEASES)
-async def test_debug_pages_keep_their_fields_and_metrics_their_names(east, release):
-    east.write(
-        "bad", "apiVersion: v1\nkind: Service\nmetadata: {name: a, namespace: b}\nspec: {selector: 5}\n"
-    )
-    await east.ztunnel()
-    await until(lambda: east.page("/debug/diagnostics"), lambda page: "Service/b/a" in str(page))
-    for route, released in RELEASES[release]["routes"].items():
-        now = set(paths(await east.page(route)))
-        assert set(released) <= now, f"{route} lacks {sorted(set(released) - now)}"
+async def test_debug_pages_keep_their_fields_and_metrics_their_names(tmp_path, certificates):
+    """No state directory fills all fields, so this reads the pages of several."""
+    bad = "apiVersion: v1\nkind: Service\nmetadata: {name: a, namespace: b}\nspec: {selector: 5}\n"
+    lacking, text = set(promised("pages")), ""
+    for release in STATES:
+        async with restored(release, tmp_path, certificates) as east:
+            east.write("bad", bad)
+            await east.ztunnel()
+            await until(lambda: east.page("/debug/diagnostics"), lambda page: "Service/b/a" in str(page))
+            for route in {name.split()[0] for name in lacking}:
+                lacking -= {f"{route} {path}" for path in paths(await east.page(route))}
+            text += await east.page("/metrics")
+            for route in ("/", "/ready", "/version"):
+                assert await east.page(route)
+    assert lacking == set()
 
-    text = await east.page("/metrics")
     only_with_an_api_server = {
         "peerd_api_requests_total", "peerd_events_total", "peerd_istiod_flags_wrong",
         "peerd_leftover_secrets", "peerd_name_trouble_since", "peerd_troubled_names", "peerd_writes",
         "peerd_writes_pending",
     }  # fmt: skip
-    for name in set(RELEASES[release]["metrics"]) - only_with_an_api_server:
+    for name in set(promised("metrics")) - only_with_an_api_server:
         assert name.removesuffix("_total") in text, name
-    for route in ("/", "/ready", "/version"):
-        assert await east.page(route)
 
 
 async def test_the_probe_page_keeps_its_fields(new_peerd):
@@ -242,7 +212,7 @@ async def test_the_probe_page_keeps_its_fields(new_peerd):
 
 
 def test_the_introduction_of_a_released_member_is_understood():
-    member = parse_hello(json.loads((SECOND / "hello.json").read_text())).member
+    member = parse_hello(json.loads((V0_2 / "hello.json").read_text())).member
     assert (member.cluster, member.network, member.service_account) == ("west", "west-net", "peerd")
     assert [(each.value, each.control_port) for each in member.addresses] == [
         ("127.0.0.1", EXPECTED["info"]["addresses"][0]["control_port"])

@@ -14,14 +14,14 @@ from peerd.model.subset_addresses import decode_reservations
 from peerd.peering.core.resources import decode_federated_service
 from peerd.peering.core.snapshot import decode_snapshot
 from tests.promises.addon_cluster import with_subsets
-from tests.promises.samples import NINTH
+from tests.promises.samples import V0_9
 from tests.support.builders.drafts import running_gateway
 from tests.support.rigs.addon import ORDINARY, for_envoys
 from tests.support.rigs.clusters import gone, put_all
 from tests.support.rigs.hop import ISSUER
 from tests.support.rigs.routing import change
 
-RELEASED = json.loads((NINTH / "subsets.json").read_text())
+RELEASED = json.loads((V0_9 / "subsets.json").read_text())
 
 
 def upgraded():
@@ -49,7 +49,7 @@ def test_no_reservation_moves():
 
 
 def test_a_snapshot_keeps_the_groups_of_a_peers_pods():
-    (west,) = decode_snapshot((NINTH / "snapshot-with-groups").read_bytes()).values()
+    (west,) = decode_snapshot((V0_9 / "snapshot-with-groups").read_bytes()).values()
     (payload,) = (each.payload for each in west.stored(0).resources if each.type_url == FEDERATED_SERVICE)
     groups = decode_federated_service(payload).groups.groups
     assert [(dict(to.labels), to.healthy) for to in groups] == [

@@ -10,15 +10,10 @@ import msgspec
 import pytest
 
 from peerd.peering.core.resources import decode_federated_service
-from tests.promises.samples import EIGHTH, ELEVENTH, NINTH, SEVENTH, SIXTH, TENTH, contains
+from tests.promises.samples import V0_12, contains
 from tests.support.rigs.two_waypoints import calls_peer, gateway, learn, linked
 
-RELEASED = json.loads((SIXTH / "export.json").read_text())
-EXPORTS = {"without enforcement": RELEASED} | {
-    f"{folder.name}: {situation}": export
-    for folder in (SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH)
-    for situation, export in json.loads((folder / "exports.json").read_text()).items()
-}
+EXPORTS = json.loads((V0_12 / "exports.json").read_text())
 
 
 def released_export(sample):

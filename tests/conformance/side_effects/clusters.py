@@ -1,6 +1,5 @@
 """Runs the derivation of each cluster of a set-up, and carries summaries between east and its peers."""
 
-from itertools import takewhile
 from random import Random
 from types import SimpleNamespace
 from typing import Any
@@ -16,7 +15,7 @@ from peerd.peering.core.resources import decode_federated_service, service_paylo
 from tests.conformance.side_effects.extras import ALIAS, GLOBAL_NAME, ORDINARY
 from tests.conformance.side_effects.objects import gateway_addresses, issuer, objects_of
 from tests.conformance.side_effects.setups import Setup
-from tests.promises.samples import NINTH, RELEASES
+from tests.promises.names import promised
 from tests.support.builders.drafts import EAST
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.builders.link_kinds import exports_for, link_name, pods_for
@@ -27,21 +26,20 @@ from tests.support.rigs.hop import hop_of_addon
 from tests.support.rigs.subsets import SubsetGateway
 
 _NOTHING = SimpleNamespace(info=None, exports={})
-_UP_TO_0_8_0 = takewhile(lambda commit: commit != NINTH.name, RELEASES)
-_RELEASED = {field for commit in _UP_TO_0_8_0 for field in RELEASES[commit].get("peering_fields", ())}
+_RELEASED = {field.split()[0] for field in promised("peering_fields")}
 
 
 def _keep_released_fields(message: Any) -> None:
     for field, value in message.ListFields():
         if f"{message.DESCRIPTOR.name}.{field.name}" not in _RELEASED:
             message.ClearField(field.name)
-        elif field.message_type and field.message_type.file is message.DESCRIPTOR.file:
+        elif field.message_type in peering_pb2.DESCRIPTOR.message_types_by_name.values():
             for part in [value] if hasattr(value, "ListFields") else value:
                 _keep_released_fields(part)
 
 
 def _as_received(cluster: Cluster, peer: str, *, is_older: bool) -> SimpleNamespace:
-    """Return what *peer* gets of *cluster*. Release 0.8.0 neither sends nor reads newer fields."""
+    """Return what *peer* gets of *cluster*. The last release neither sends nor reads newer fields."""
     exports = {}
     for name, export in exports_for(peer, cluster).items():
         message = peering_pb2.FederatedService.FromString(service_payload(export))

@@ -37,8 +37,6 @@ def draw(seed: int) -> Setup:
     for _ in range(random.choice([0, 0, 1, 2, 3])):  # the worst faults need a port and a label together
         edited, edit = setup.copy(), random.choice(OF_RELEASES)
         setup = edited if edit(edited, random.choice(list(setup.clusters)), random) else setup
-    for place in setup.peers.values():
-        place.older = place.older and place.has_even_pods
     return setup
 
 

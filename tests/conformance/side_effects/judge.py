@@ -35,7 +35,7 @@ class Case(NamedTuple):
     def edited(self) -> Setup | None:
         after = self.setup.copy()
         applies = self.at in after.clusters and self.edit(after, self.at, Random(self.seed))
-        return after if applies and after != self.setup and after.is_fully_told else None
+        return after if applies and after != self.setup else None
 
 
 class Breach(NamedTuple):

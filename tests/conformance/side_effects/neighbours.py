@@ -135,13 +135,9 @@ def foreign_subset_by_network(setup: Setup, _at: str, _random: Random) -> bool:
 
 @keeps(1)
 def upgrade_of_the_peers(setup: Setup, _at: str, _random: Random) -> bool:
-    """Newer releases are meant to tell more: versions, and that a waypoint's own rule is harmless."""
-    older = [place for place in setup.peers.values() if place.older]
-    for place in older:
+    for place in setup.peers.values():
         place.older = False
-    own_rules = {extra for to in older if to.waypoint for extra in to.extras} - set(setup.east.extras)
-    differs = setup.east.waypoint and any(extra.startswith(("route", "rule")) for extra in own_rules)
-    return not (differs or setup.subsets or setup.has("lab's old route"))
+    return True
 
 
 @keeps()

@@ -56,7 +56,7 @@ class Place(Struct, omit_defaults=True, forbid_unknown_fields=True):
     health: str = "GOOD"
     drain: int = 0
     addresses: int = 1
-    older: bool = False  # it has release 0.8.0
+    older: bool = False  # it has the last release
     link: str = PINNED  # how it knows east
     own_link: str = PINNED  # how east knows it
 
@@ -114,12 +114,6 @@ class Setup(Struct, omit_defaults=True, forbid_unknown_fields=True):
     @property
     def steers(self) -> bool:
         return bool(self.weights or self.failover or self.min_ready)
-
-    @property
-    def is_fully_told(self) -> bool:
-        """Whether east can know each Pod's ports. An older peer does not tell them, so no law can hold."""
-        older = (place for place in self.clusters.values() if place.older)
-        return all(place.has_even_pods for place in older)
 
     def has(self, extra: str) -> bool:
         return any(extra in place.extras for place in self.clusters.values())

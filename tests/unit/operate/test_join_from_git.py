@@ -12,7 +12,7 @@ from peerd.operate.join.chart_objects import move_into_chart
 from peerd.operate.plan.steps import Release, Step, Upgrade, Write
 from peerd.operate.plan.tools import Tools
 from peerd.publish.link_manifests import gateway, listeners
-from tests.promises.samples import EIGHTH, ELEVENTH, NINTH, TENTH, contains
+from tests.promises.samples import V0_2, V0_8, V0_9, V0_12, contains
 from tests.support import helm
 from tests.support.fakes.running_istio import SYSTEM, Meshes
 from tests.unit.operate.joining import ARGO, FLUX, JOIN, apart, helm_values, refusal, succeed
@@ -96,11 +96,11 @@ def test_new_objects_go_into_the_chart_and_stay_there(meshes, tool):
     ids=["as written", "by PowerShell", "without comments", "with a conflict"],
 )
 def test_a_repository_of_0_8_0_keeps_its_paths_and_its_objects(meshes, tool, save):
-    for file in (EIGHTH / tool).iterdir():
+    for file in (V0_8 / tool).iterdir():
         Path(file.name).write_bytes(save(file.read_text()))
     succeed(meshes, TOOLS[tool])
     assert sorted(map(str, Path().iterdir())) == ["east.yaml", "west.yaml"]
-    before, after = read(EIGHTH / tool / "east.yaml"), read("east.yaml")
+    before, after = read(V0_8 / tool / "east.yaml"), read("east.yaml")
     assert names(after) == names(before)
     assert [tree["spec"] for tree in plain(after)] == [tree["spec"] for tree in plain(before)]
     assert contains(helm_values(after), helm_values(before))
@@ -108,7 +108,7 @@ def test_a_repository_of_0_8_0_keeps_its_paths_and_its_objects(meshes, tool, sav
 
 
 @pytest.mark.parametrize("tool", [*TOOLS, "central"])
-@pytest.mark.parametrize("release", [NINTH, TENTH, ELEVENTH], ids=["0.9.0", "0.10.0", "0.11.0"])
+@pytest.mark.parametrize("release", [V0_9, V0_12], ids=["0.9.0", "0.12.0"])
 def test_a_repository_with_a_folder_for_each_cluster_keeps_its_paths_and_its_objects(meshes, release, tool):
     shutil.copytree(release / tool / "east", "east")
     before = read()
@@ -132,7 +132,7 @@ def test_only_new_applications_leave_their_namespace_to_the_parent(meshes):
 
 
 def test_an_edited_namespace_and_project_stay(meshes):
-    text = (NINTH / "central/east/peerd.yaml").read_text().replace("project: default", "project: mesh")
+    text = (V0_9 / "central/east/peerd.yaml").read_text().replace("project: default", "project: mesh")
     Path("east").mkdir()
     Path("east/peerd.yaml").write_text(text.replace("namespace: argocd", "namespace: openshift-gitops"))
     succeed(meshes, CENTRAL)
@@ -140,7 +140,7 @@ def test_an_edited_namespace_and_project_stay(meshes):
 
 
 def test_a_card_in_the_folder_is_not_taken_for_such_a_file(meshes):
-    card = EIGHTH.with_name("e8cff3d2") / "card.yaml"
+    card = V0_2 / "card.yaml"
     shutil.copy(card, "east.yaml")
     succeed(meshes, FLUX)
     assert read("east.yaml") == read(card)

@@ -1,0 +1,7 @@
+# Names of the last release that were removed on purpose, by reason and by their kind in names.json.
+# A name may go only if users gain, and the changelog has the upgrade step. A problem's code may go when the
+# problem cannot occur any more. test_names.py prints the lines to add. Empty this table after a release.
+
+The modes split, beside and both are gone: {}
+
+Only releases before 0.12.0 needed them: {}
