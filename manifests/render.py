@@ -21,8 +21,8 @@ from tests.support.helm import template
 HERE = Path(__file__).parent
 _COPIES = {
     "crds/segments.yaml": "crds/segments.yaml",
-    "files/beside-clusterrole.yaml": "beside/clusterrole.yaml",
-    "files/beside-role.yaml": "beside/role.yaml",
+    "files/addon-clusterrole.yaml": "beside/clusterrole.yaml",
+    "files/addon-role.yaml": "beside/role.yaml",
     "files/clusterrole.yaml": "base/clusterrole.yaml",
     "files/gateways-role.yaml": "base/gateways-role.yaml",
     "files/linking-role.yaml": "linking/role.yaml",

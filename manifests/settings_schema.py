@@ -8,6 +8,7 @@ from typing import Any
 
 from peerd.model import forms
 from peerd.model.config import SETTINGS, Setting
+from peerd.model.mode import LEAVE_MODE, REMOVED_MODES
 
 Schema = dict[str, Any]
 
@@ -40,6 +41,10 @@ def updated(text: str) -> str:
             if setting.name not in _PASSED_BY_THE_CHART
         },
     }
+    values["mode"] = {"enum": list(next(each.choices for each in SETTINGS if each.name == "mode"))}
+    # helm checks the schema before any template can fail. Its error quotes this text, which is no mode.
+    schema["if"] = {"required": ["mode"], "properties": {"mode": {"enum": list(REMOVED_MODES)}}}
+    schema["then"] = {"properties": {"mode": {"const": f"a mode that was not removed: {LEAVE_MODE}"}}}
     gateways = values["gateways"]["properties"]
     for value in (gateways["namespaces"], gateways["trustedNamespaces"]):
         value["items"] = {"type": "string", "pattern": f"^({forms.NAMESPACE.pattern})$"}

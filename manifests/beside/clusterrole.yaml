@@ -1,4 +1,4 @@
-# peerd's rights in all namespaces with --mode=beside. istiod manages the CA, roots and addresses (D33, D34).
+# peerd's rights in all namespaces with --mode=addon. istiod manages the CA, roots and addresses (D33, D34).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

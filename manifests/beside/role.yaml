@@ -1,4 +1,4 @@
-# peerd's rights in its own namespace with --mode=beside. It does not use istiod's CA.
+# peerd's rights in its own namespace with --mode=addon. It does not use istiod's CA.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

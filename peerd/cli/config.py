@@ -17,6 +17,7 @@ from peerd.model.address import parse_number
 from peerd.model.config import SETTINGS, ServeConfig, Setting
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.forms import ConfigError
+from peerd.model.mode import LEAVE_MODE, REMOVED_MODES
 from peerd.model.urls import without_secrets
 from peerd.sources.choose import choose, is_several
 from peerd.transport.address import check_target, split_address
@@ -148,6 +149,8 @@ def _read(setting: Setting, text: str, origin: str) -> object:
         return _read_seconds(setting, text, origin)
     if setting.choices:
         text = text.lower()
+    if setting.name == "mode" and text in REMOVED_MODES:
+        raise ConfigError(origin, text, "was removed", LEAVE_MODE)
     if setting.choices and text not in setting.choices:
         choices = ", ".join(setting.choices)
         raise ConfigError(origin, text, "is not an allowed value", f"use one of {choices}")

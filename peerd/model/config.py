@@ -89,12 +89,8 @@ class ServeConfig(Record, frozen=True):
         Setting(
             "",
             "How peerd runs with an istiod. standalone: peerd serves ztunnels; there is no istiod. addon:"
-            " an istiod serves everything, and peerd gives its Services the endpoints of other clusters."
-            " beside: like addon, but only for global names, and without waypoints."
-            " split: peerd serves ztunnels; istiod serves waypoints, ingress gateways and sidecars. both:"
-            " like beside, but peerd also serves ztunnels; use it while ztunnels migrate between istiod and"
-            " peerd.",
-            choices=("standalone", "addon", "split", "beside", "both"),
+            " an istiod serves everything, and peerd gives its Services the endpoints of other clusters.",
+            choices=("standalone", "addon"),
         ),
     ] = RunMode.STANDALONE
     istiod_flags: Annotated[

@@ -44,12 +44,6 @@ def is_hop(gateway: GatewayAddress) -> bool:
     return isinstance(destination, NamespacedHostname) and destination.hostname.startswith(_PREFIX)
 
 
-class HopAddress(GatewayAddress, frozen=True):
-    """What ztunnels get in place of the address `direct`."""
-
-    direct: GatewayAddress
-
-
 class HopCallers(Record, frozen=True):
     """Who may use the hop. A caller needs the trust domain and one of the issuers."""
 

@@ -26,6 +26,7 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_page, searched, with_emergency_stop
 from peerd.operate.errors import explain as explain_error
 from peerd.operate.namespaces import component_namespaces, peerd_namespaces
+from peerd.operate.pages import Page
 from peerd.operate.port_forward import is_listening
 from peerd.operate.trees import NAMESPACE, Tree, is_ready
 
@@ -222,11 +223,9 @@ async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:
             page = await read_page(
                 cluster, replica, "call", host=call.host, namespace=call.namespace, pod=call.pod
             )
-            view = View(msgspec.convert(page, Served))
-        except (PageError, msgspec.ValidationError, DecodeError) as error:
+            return View(Page("call", Served).decode(page))
+        except (PageError, DecodeError) as error:
             problem = explain_error(error)
-        else:
-            return view
     return with_emergency_stop(problem, replicas)
 
 

@@ -13,6 +13,7 @@ import msgspec
 
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.mirror_secret import MirrorsView
+from peerd.model.mode import refusal_of_removed
 from peerd.model.record import Record
 from peerd.model.routing import PathQuality, Reason
 from peerd.operate.clusters import Cluster
@@ -40,6 +41,8 @@ class Page(Generic[T]):
         try:
             return msgspec.convert(content, self.form)
         except msgspec.ValidationError as error:
+            if isinstance(content, dict) and (refusal := refusal_of_removed(content.get("mode"))):
+                raise OtherVersionError(refusal) from error
             raise OtherVersionError(
                 f"the cluster's peerd is too old or too new for this command (page {self.name}: {error});"
                 " upgrade the older of the two"

@@ -3,10 +3,7 @@ clusterId: Kubernetes
 
 # standalone: peerd serves this cluster's ztunnels. Its Service is named istiod.
 # addon: an unmodified istiod keeps all its proxies. peerd gives its Services the endpoints of other clusters.
-# split: peerd serves ztunnels, and an istiod configures waypoints, ingress and sidecars (docs/reference/modes.md).
-# beside: an unmodified istiod serves ztunnels. peerd writes its imports as ServiceEntries and WorkloadEntries.
-# both: peerd and istiod both serve ztunnels, during a migration (docs/platform/migration.md).
-# In all modes but standalone, the Service is named peerd.
+#        Its Service is named peerd.
 mode: standalone
 
 # The network of this cluster, if its system namespace has no label topology.istio.io/network.

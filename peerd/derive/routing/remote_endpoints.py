@@ -34,7 +34,7 @@ from peerd.model.address import (
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedPort, NetworkGateway, PortSet
-from peerd.model.hop import HOP_PORT, HopAddress
+from peerd.model.hop import HOP_PORT
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, CallShare
@@ -127,9 +127,7 @@ def remote_workloads(
                 if imported.origin.trust_domain == "cluster.local"
                 else imported.origin.trust_domain,
                 cluster_id=imported.origin.cluster,
-                network_gateway=gateway.address
-                if hop is None
-                else shared(HopAddress(hop, HOP_PORT, gateway.address)),
+                network_gateway=gateway.address if hop is None else shared(GatewayAddress(hop, HOP_PORT)),
                 services=services if shares.get(gateway) else (),
                 locality=None if locality == Locality() else locality,
                 capacity=shares.get(gateway) or 1,

@@ -12,7 +12,7 @@ from peerd.model import forms
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_yaml
 from peerd.model.forms import ConfigError, Form
 from peerd.model.istio_faults import numbers
-from peerd.model.mode import RunMode
+from peerd.model.mode import RunMode, refusal_of_removed
 from peerd.model.record import Record
 from peerd.operate.check.istio_releases import RECOMMENDED, support_warnings
 from peerd.operate.install.implied import AUTOMATIC, Implied, asks_for_automatic_links
@@ -66,7 +66,7 @@ class InstallFile(Record, frozen=True):
     certificates: str = ""
     """The directory of the cluster's CA, as `peerd certs cluster` writes it."""
     ca_address: str = ""
-    """The `host:port` of an external CA. Empty: peerd signs, or in modes addon and beside istiod."""
+    """The `host:port` of an external CA. Empty: peerd signs, or in mode addon istiod."""
     values: Mapping[str, Any] = {}
     """More values, by release."""
     implied: Implied = Implied()
@@ -124,7 +124,7 @@ _TEXTS = {  # For each text field: its attribute in InstallFile (empty if it has
             extra="^[vV]",
         ),
     ),
-    "mode": ("mode", _choice("a mode", "standalone", "addon", "split", "beside")),
+    "mode": ("mode", _choice("a mode", "standalone", "addon")),
     "trustDomain": ("trust_domain", forms.TRUST_DOMAIN),
     "caAddress": (
         "ca_address",
@@ -348,6 +348,9 @@ class _Reader:
             quotes = "" if isinstance(value, dict | list) else ", in quotes"
             self.problems.append(f"{name}: is not text; {form.fix}{quotes}")
             return ""
+        if name == "mode" and (refusal := refusal_of_removed(value.strip().lower())):
+            self.problems.append(refusal)
+            return ""
         try:
             return forms.read(form, name, forms.with_home(value.strip()))
         except ConfigError as error:
@@ -420,7 +423,7 @@ class _Reader:
                 " those of the other clusters in trustedDomains, or give all clusters the same one"
             )
         if others and wanted.mode.has_istiod:
-            yield "trustedDomains: in this mode istiod signs, so this cluster cannot call their Pods"
+            yield "trustedDomains: in mode addon istiod signs, so this cluster cannot call their Pods"
         elif others and wanted.ca_address:
             yield "trustedDomains: the CA at caAddress signs, so this cluster cannot call their Pods"
 

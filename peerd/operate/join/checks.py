@@ -7,7 +7,7 @@ from itertools import chain, combinations, count, permutations, product
 
 from peerd.model import forms, keys
 from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, READY_TOO_EARLY, asks_alone_for_waypoint, dotted
-from peerd.model.mode import RunMode
+from peerd.model.mode import RunMode, refusal_of_removed
 from peerd.operate.card_links import how_to_allow
 from peerd.operate.check.facts import variable
 from peerd.operate.check.istio_releases import advice, support_warnings, version_of
@@ -73,7 +73,8 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
     harmless = len(plan.problems)
     for site in sites:
         if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
-            plan.refuse(site, f"peerd runs there in mode {mode}; link it with `peerd multicluster link`")
+            other = f"peerd runs there in mode {mode}; link it with `peerd multicluster link`"
+            plan.refuse(site, refusal_of_removed(mode) or other)
     for site, other in combinations(sites, 2):
         _check_pair(plan, site, other)
     for site, other in permutations(sites, 2):

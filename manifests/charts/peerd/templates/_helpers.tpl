@@ -14,10 +14,6 @@ peerd-succession{{ with .Values.revision }}-{{ . }}{{ end }}
 {{- if eq .Values.mode "standalone" }}true{{ end }}
 {{- end }}
 
-{{- define "peerd.servesZtunnels" -}}
-{{- if not (has .Values.mode (list "addon" "beside")) }}true{{ end }}
-{{- end }}
-
 {{/* The labels that select peerd's Pods. */}}
 {{- define "peerd.selector" -}}
 app.kubernetes.io/name: peerd

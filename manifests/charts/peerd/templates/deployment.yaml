@@ -2,7 +2,7 @@
 {{- $claim := (.Values.imports | default dict).existingClaim }}
 {{- $awsSecret := and .Values.inventories (.Values.aws | default dict).existingSecret }}
 {{- $asksCa := or .Values.caAddress (not (include "peerd.standalone" .)) }}
-{{- $xdsSecret := and .Values.caAddress (include "peerd.servesZtunnels" .) (.Values.xdsSecret | default "istiod-tls") }}
+{{- $xdsSecret := and .Values.caAddress (include "peerd.standalone" .) (.Values.xdsSecret | default "istiod-tls") }}
 {{- $evictable := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
 {{- $asIstiod := include "peerd.istiodLabels" . | fromYaml }}
 apiVersion: apps/v1

@@ -14,7 +14,7 @@ spec:
   ingress:
     # Open to all namespaces, for ztunnels and Prometheus. Callers authenticate with a token or a certificate.
     - ports:
-        {{- if include "peerd.servesZtunnels" . }}
+        {{- if include "peerd.standalone" . }}
         - {port: xds, protocol: TCP}
         {{- end }}
         - {port: http-monitoring, protocol: TCP}

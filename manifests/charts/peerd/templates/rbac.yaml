@@ -1,16 +1,14 @@
-{{- /* The rules come from manifests/base, or from manifests/beside in modes addon and beside. Tests run peerd with them. */}}
+{{- /* The rules come from manifests/base, or from manifests/beside in mode addon. Tests run peerd with them. */}}
 {{- $labels := include "peerd.labels" . }}
 {{- $name := include "peerd.name" . }}
 {{- $namespace := .Release.Namespace }}
-{{- /* A peerd that serves ztunnels and also writes for an istiod needs both sets of rules. */}}
-{{- $sets := ternary (list "files/beside-") (list "files/") (not (include "peerd.servesZtunnels" .)) }}
-{{- if has .Values.mode (list "split" "both") }}{{ $sets = list "files/" "files/beside-" }}{{ end }}
+{{- $files := ternary "files/" "files/addon-" (eq .Values.mode "standalone") }}
 {{- /* With --reuse-values, an upgrade from an older chart has no value rights. */}}
 {{- $rights := .Values.rights | default dict }}
 {{- /* An external CA has the key, and writes the roots. */}}
 {{- $signs := not .Values.caAddress }}
 {{- $createCa := and $signs (ne (toString $rights.createCaSecret) "never") }}
-{{- if and $createCa (include "peerd.servesZtunnels" .) (ne (toString $rights.createCaSecret) "always") }}
+{{- if and $createCa (include "peerd.standalone" .) (ne (toString $rights.createCaSecret) "always") }}
 {{- $createCa = not (or (lookup "v1" "Secret" $namespace "cacerts") (lookup "v1" "Secret" $namespace "istio-ca-secret")) }}
 {{- end }}
 {{- $exports := not (has (toString (get .Values.settings "service-exports")) (list "off" "false")) }}
@@ -21,14 +19,12 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
 rules:
-  {{- range $sets }}
-  {{- range (include "peerd.role" (list $ (print . "clusterrole.yaml")) | fromYaml).rules }}
+  {{- range (include "peerd.role" (list $ (print $files "clusterrole.yaml")) | fromYaml).rules }}
   {{- /* Without ServiceExports, peerd only removes what it wrote for them before. */}}
   {{- if and (not $exports) (eq (first .resources) "serviceimports") }}{{ $_ := set . "verbs" (list "get" "delete") }}{{ end }}
   {{- $forRoots := has "istio-ca-root-cert" (.resourceNames | default list) }}
   {{- if and (or $signs (not $forRoots)) (or $exports (not (has "serviceimports/status" .resources))) }}
   {{- list . | toYaml | nindent 2 }}
-  {{- end }}
   {{- end }}
   {{- end }}
 ---
@@ -55,15 +51,13 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
 rules:
-  {{- range $sets }}
-  {{- range (include "peerd.role" (list $ (print . "role.yaml")) | fromYaml).rules }}
+  {{- range (include "peerd.role" (list $ (print $files "role.yaml")) | fromYaml).rules }}
   {{- if has "peerd-succession" (.resourceNames | default list) }}
   {{- list (set . "resourceNames" (list (include "peerd.successionSecret" $))) | toYaml | nindent 2 }}
   {{- else if and (has "leases" .resources) (has "update" .verbs) }}
   {{- list (set . "resourceNames" (list $name)) | toYaml | nindent 2 }}
   {{- else if or (not (has "secrets" .resources)) (ternary $createCa $signs (has "create" .verbs)) }}
   {{- list . | toYaml | nindent 2 }}
-  {{- end }}
   {{- end }}
   {{- end }}
   {{- if eq .Values.mode "addon" }}

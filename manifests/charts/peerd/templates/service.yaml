@@ -14,7 +14,7 @@ spec:
   selector:
     {{- include "peerd.selector" . | nindent 4 }}
   ports:
-    {{- if include "peerd.servesZtunnels" . }}
+    {{- if include "peerd.standalone" . }}
     - {name: https-dns, port: 15012, targetPort: xds} # istiod's name for it
     {{- end }}
     - {name: tls-peers, port: 15013, targetPort: peers}

@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  # Peers know this cluster's control plane by this account: it is the same in all modes and revisions.
+  # Peers know this cluster's control plane by this account: it is the same in both modes and all revisions.
   name: peerd
   namespace: {{ .Release.Namespace }}
   labels:
