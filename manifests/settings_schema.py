@@ -22,7 +22,7 @@ _IPV6 = r"\[[0-9A-Fa-f.]*:[0-9A-Fa-f:.]+\]"
 _PATTERNS = {
     "address": f"({_IPV6}|[^:]*):(0|{_PORT})",
     "target": f"({_IPV6}|[^:]+):{_PORT}",
-    "seconds": "([1-9][0-9]?|[12][0-9]{2}|300)s?",
+    "seconds": "([1-9][0-9]?|[12][0-9]{2}|300)s?|[1-5]m",
 }
 _PLAIN_NUMBER = 999_999  # helm writes a larger one with an exponent
 
@@ -64,7 +64,7 @@ def _setting(setting: Setting) -> Schema:
         any_case = {"type": "string", "pattern": f"(?i)^({'|'.join(setting.choices)})$"}
         return {"if": any_case, "else": {"enum": [*setting.choices, *switch]}}
     if setting.kind in _PATTERNS:
-        text = {"type": "string", "pattern": f"^{_PATTERNS[setting.kind]}$"}
+        text = {"type": "string", "pattern": f"^({_PATTERNS[setting.kind]})$"}
         numbers = {"type": ["string", "integer"], "minimum": 1, "maximum": 300}
         return text | numbers if setting.kind == "seconds" else text
     if setting.form is None:

@@ -13,11 +13,11 @@ import click
 
 from peerd.cli.parameters import ListText, UserPath
 from peerd.model import forms
-from peerd.model.address import parse_number
 from peerd.model.config import SETTINGS, ServeConfig, Setting
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.forms import ConfigError
 from peerd.model.mode import LEAVE_MODE, REMOVED_MODES
+from peerd.model.units import parse_duration
 from peerd.model.urls import without_secrets
 from peerd.sources.choose import choose, is_several
 from peerd.transport.address import check_target, split_address
@@ -177,10 +177,11 @@ def _read_address(setting: Setting, text: str, origin: str) -> str:
 
 
 def _read_seconds(setting: Setting, text: str, origin: str) -> int:
-    if not (seconds := parse_number(text.removesuffix("s"), 300)):
+    seconds = parse_duration(text) or 0
+    if seconds not in range(1, 301):
         problem = "is not a number of seconds from 1 to 300"
         raise ConfigError(origin, text, problem, f"write it as {setting.metavar}")
-    return seconds
+    return int(seconds)
 
 
 def _check_source(config: ServeConfig) -> None:

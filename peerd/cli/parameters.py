@@ -1,7 +1,6 @@
 """Types of command line values. An invalid value ends the command with one line and exit code 2."""
 
 import math
-import re
 from collections.abc import Callable
 from ipaddress import ip_address
 from typing import Any
@@ -10,10 +9,10 @@ import click
 
 from peerd.cli.terminal import fail
 from peerd.model import forms
+from peerd.model.units import parse_duration
 from peerd.transport.address import check_target, split_address
 
 _DAY = 86_400
-_UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
 
 
 class CommaList:
@@ -106,11 +105,10 @@ class Duration(click.ParamType[float]):
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:  # noqa: ARG002
-        parts = re.findall(r"([0-9]{1,5})([smh]?)", str(value))
-        seconds = sum(int(number) * _UNITS[unit] for number, unit in parts)
-        if seconds > _DAY or not re.fullmatch(r"[0-9]{1,5}|([0-9]{1,5}[smh])+", str(value)):
+        seconds = parse_duration(str(value))
+        if seconds is None or seconds > _DAY:
             fail(f"{_name_of(param)} {value}: is not a duration of at most a day; write 90s, 2m or 1h")
-        return float(seconds)
+        return seconds
 
 
 class Percent(click.IntRange):

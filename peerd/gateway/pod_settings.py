@@ -1,13 +1,13 @@
 """The arguments and times of a gateway's Pod that follow from the operator's other settings."""
 
 import math
-import re
 from collections.abc import Mapping
 from typing import Any
 
 from peerd.model.documents import UnreadableFileError, read_settings
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS, DRAIN_SECONDS
 from peerd.model.record import Record
+from peerd.model.units import parse_duration, parse_quantity
 
 EXIT_SECONDS = 10
 """A Pod's grace period is this much longer than its drain."""
@@ -16,10 +16,6 @@ _PROXY_CONFIG, _DURATION = "proxy.istio.io/config", "terminationDrainDuration"
 _GRACE = "terminationGracePeriodSeconds"
 _LONGEST_DRAIN = 86_400  # as `peerd gateway` allows
 _WORKERS, _MOST_WORKERS = 2, 64
-_NUMBER = r"(\d{1,9}(?:\.\d{1,9})?|\.\d{1,9})"
-_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3_600}
-_TIME = re.compile(f"{_NUMBER}({'|'.join(_UNITS)})", re.ASCII)
-_CORES = re.compile(f"{_NUMBER}(m?)", re.ASCII)
 
 
 class PodSettings(Record, frozen=True):
@@ -61,17 +57,10 @@ def _drain_duration(config: str) -> int | None:
     if value is None:
         return None
     text = str(value)
-    seconds = go_seconds(text)
+    seconds = parse_duration(text, as_go=True)
     if seconds is None or seconds > _LONGEST_DRAIN:
         raise ValueError(f"{where}: {_DURATION} {text!r:.80} is not a duration of at most a day; write 150s")
     return math.ceil(seconds)
-
-
-def go_seconds(text: str) -> float | None:
-    """Read a duration as Go writes it, such as `150s` or `2m30s`. Return None if *text* is not one."""
-    if not text or _TIME.sub("", text):
-        return None
-    return sum(float(number) * _UNITS[unit] for number, unit in _TIME.findall(text))
 
 
 def _workers(containers: Any) -> int:
@@ -83,8 +72,7 @@ def _workers(containers: Any) -> int:
 
 
 def _cores(quantity: Any) -> int:
-    match = _CORES.fullmatch(str(quantity))
-    return math.ceil(float(match[1]) / (1_000 if match[2] else 1)) if match else 0
+    return math.ceil(parse_quantity(quantity) or 0)
 
 
 def _at(tree: Any, *path: str) -> Any:

@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable
 
 from peerd.model.record import Record
+from peerd.model.units import DURATION_PATTERN
 from peerd.model.urls import shown_url
 from peerd.model.ztunnel_features import GUARDED
 
@@ -94,8 +95,13 @@ LINKING = Form(
     " SHA-256 that `peerd certs show` prints for the CA",
     600,
 )
-DURATION = Form(r"\d{1,9}[smhd]?", "is not a duration", "write 90s, 10m, 24h or 7d; 0 means for ever", 10)
-WINDOW = Form(r"0|\d{1,4}[sm]|\d{1,2}h", "is not a short duration", "write 90s, 10m or 2h; 0s means none", 5)
+DURATION = Form(DURATION_PATTERN, "is not a duration", "write 90s, 10m, 1h30m or 7d; 0 means for ever", 24)
+WINDOW = Form(
+    r"0|\d{1,4}s|(\d{1,4}m|\d{1,2}h(\d{1,2}m)?)(\d{1,2}s)?",
+    "is not a short duration",
+    "write 90s, 10m or 2h; 0s means none",
+    9,
+)
 NETWORK = Form(
     r"[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?",
     "is not the name of a network",

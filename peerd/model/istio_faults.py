@@ -1,13 +1,13 @@
 """The faults of Istio's releases that touch peerd. A release of unknown version counts as affected."""
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from peerd.model.keys import INGRESS_USE_WAYPOINT
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
-
-Version = tuple[int, ...]
+from peerd.model.versions import Version as Version  # noqa: PLC0414
+from peerd.model.versions import dotted as dotted  # noqa: PLC0414
+from peerd.model.versions import numbers, tag_of
 
 SUPPORTED = (1, 30)
 RELEASES_PAGE = "docs/platform/istio-releases.md"
@@ -115,15 +115,9 @@ def asks_alone_for_waypoint(service: Mapping[str, str], namespace: Mapping[str, 
     return own in {"1", "t", "true"} and above != "true"
 
 
-def numbers(text: str) -> Version:
-    """Return the numbers of a version such as `v1.34.2-gke.5`, or none."""
-    found = re.search(r"(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", text)
-    return tuple(map(int, found.groups("0"))) if found else ()
-
-
 def version_of_image(image: str) -> Version:
     """Return Istio's version from a tag, or none. A tag such as `2026.3` is somebody else's number."""
-    version = numbers(image.partition("@")[0].rpartition("/")[2].partition(":")[2])
+    version = numbers(tag_of(image))
     return version if version[:1] == SUPPORTED[:1] else ()
 
 
@@ -134,7 +128,3 @@ def version_of_program(image: str, labels: Mapping[str, str]) -> Version:
     """
     labelled = (numbers(labels.get(key, "")) for key in _VERSION_LABELS)
     return version_of_image(image) or next((each for each in labelled if _FIRST_AMBIENT <= each < (2,)), ())
-
-
-def dotted(version: Version) -> str:
-    return ".".join(map(str, version))

@@ -1,5 +1,6 @@
 """Parsers for the values of labels and annotations. Each raises ValueError with what is wrong."""
 
+import math
 import re
 from collections.abc import Callable
 
@@ -8,9 +9,9 @@ from peerd.model import forms
 from peerd.model.address import parse_number
 from peerd.model.audience import EVERYBODY, NOBODY, ClusterList, KnownCluster
 from peerd.model.bridge import ANY, Callers
+from peerd.model.units import parse_duration
 
 _LARGEST_NUMBER = 10_000
-_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 _STEERED_CLUSTER = re.compile(r"[^=\"'\[\]{}]{1,253}")
 _CALLERS = re.compile(r"([a-z0-9][a-z0-9-]{0,62})/(\*|[a-z0-9][a-z0-9.-]{0,252})")
 
@@ -88,9 +89,11 @@ def percentage(text: str) -> int:
 
 
 def seconds(text: str, form: forms.Form = forms.DURATION) -> int:
-    if not text.isascii() or not forms.fits(form, text):
+    """Round up, because 0 can mean for ever."""
+    duration = parse_duration(text)
+    if duration is None or not forms.fits(form, text):
         raise ValueError(f"{text!r:.80} {form.problem}")
-    return int(text.rstrip("smhd")) * _SECONDS.get(text[-1], 1)
+    return math.ceil(duration)
 
 
 def sha256(text: str) -> str:

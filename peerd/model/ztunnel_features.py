@@ -4,9 +4,8 @@ A ztunnel ignores an unknown field without a word. `peerd/xds/core/older.py` cha
 would be unsafe, and `peerd check` names what each ztunnel lacks.
 """
 
-import re
-
 from peerd.model.record import Record
+from peerd.model.versions import Version, numbers
 
 
 class Feature(Record, frozen=True):
@@ -48,13 +47,10 @@ FEATURES = (
 ZTUNNELS = "(ztunnels)"
 """The object of a diagnostic about a feature that ztunnels lack."""
 
-_VERSION = re.compile(r"v?([0-9]{1,9})\.([0-9]{1,9})")
 
-
-def release_of(version: str) -> tuple[int, int] | None:
+def release_of(version: str) -> Version | None:
     """Return the major and minor number of a ztunnel's `ISTIO_VERSION`, or None if it has none."""
-    match = _VERSION.match(version)
-    return None if match is None else (int(match[1]), int(match[2]))
+    return numbers(version, at_start=True)[:2] or None
 
 
 def lacking(version: str) -> tuple[Feature, ...]:

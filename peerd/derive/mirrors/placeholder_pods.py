@@ -18,7 +18,7 @@ from peerd.model import keys
 from peerd.model.address import Locality, ip_text
 from peerd.model.bridge import Way
 from peerd.model.identity import parse_spiffe_id
-from peerd.model.istio_faults import INGRESS_MISSES_SIDECARS, Version
+from peerd.model.istio_faults import INGRESS_MISSES_SIDECARS
 from peerd.model.mirror import (
     NO_PORT,
     Mirrored,
@@ -29,6 +29,7 @@ from peerd.model.mirror import (
     unused_address_for,
 )
 from peerd.model.record import shared
+from peerd.model.versions import Version
 
 
 class PlaceholderPods:

@@ -28,13 +28,14 @@ from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import LoadBalancing, Mode
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import istiod_versions
-from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, asks_alone_for_waypoint, dotted
+from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, asks_alone_for_waypoint
 from peerd.model.keys import BRIDGE, DISTRIBUTION, INGRESS_USE_WAYPOINT, TAKEOVER, USE_WAYPOINT
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.names import NameProblem
 from peerd.model.routing import Health
+from peerd.model.versions import dotted
 
 
 class AddonLimits:

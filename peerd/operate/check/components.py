@@ -6,10 +6,11 @@ from collections.abc import Iterable, Iterator
 from peerd.explain.unready import why_unready
 from peerd.model import keys
 from peerd.model.diagnostic import Level
-from peerd.model.istio_faults import Version, dotted, version_of_image
+from peerd.model.istio_faults import version_of_image
 from peerd.model.printable import columns, some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.resource import AUTHORIZATION
+from peerd.model.versions import Version, dotted
 from peerd.model.ztunnel_features import lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
 from peerd.operate.check.findings import Finding, Line, found, line_of, only

@@ -3,10 +3,11 @@
 from collections.abc import Iterator, Sequence
 
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.istio_faults import FAULTS, READY_TOO_EARLY, Fault, Version, dotted, version_of_program
+from peerd.model.istio_faults import FAULTS, READY_TOO_EARLY, Fault, version_of_program
 from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
+from peerd.model.versions import Version, dotted
 from peerd.operate.check.facts import containers
 from peerd.operate.trees import Tree
 

@@ -1,11 +1,11 @@
 """Names the size of the chart to take, well before peerd or a gateway runs out of memory."""
 
-import re
 from collections.abc import Iterable, Iterator
 
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.resource import CLUSTER, SHORT_NAMES
 from peerd.model.sizes import SIZES, idle_gateway_mib
+from peerd.model.units import parse_quantity
 from peerd.operate.check.facts import ClusterFacts, containers
 from peerd.operate.check.findings import Finding, found
 from peerd.operate.overview import BASICS
@@ -13,7 +13,6 @@ from peerd.operate.trees import Tree
 
 # Parts of the limit. peerd itself warns at 80 %. A gateway sheds load from 45 %, and tunnels need room.
 _PEERD_SHARE, _GATEWAY_SHARE = 0.6, 0.4
-_QUANTITY = re.compile(r"(\d+(?:\.\d+)?)(?:([kKMGT])(i?))?")
 
 
 def outgrown(here: ClusterFacts) -> Iterator[Finding]:
@@ -51,7 +50,4 @@ def _limit_mib(pods: Iterable[Tree], container: str) -> int:
 
 
 def _mib(quantity: object) -> int:
-    if not (match := _QUANTITY.fullmatch(str(quantity))):
-        return 0
-    power = " KMGT".index((match[2] or " ").upper())
-    return int(float(match[1]) * (1024 if match[3] else 1000) ** power) >> 20
+    return int(parse_quantity(quantity) or 0) >> 20

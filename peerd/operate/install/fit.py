@@ -1,12 +1,11 @@
 """Checks without a cluster that peerd's charts fit an image and values."""
 
-import re
 import shlex
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from peerd import __version__
-from peerd.model.istio_faults import Version, dotted, numbers
+from peerd.model.versions import Version, dotted, numbers, tag_of
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
 from peerd.operate.plan import tools
@@ -14,7 +13,6 @@ from peerd.operate.plan.charts import own_charts
 from peerd.operate.plan.shell import inline
 from peerd.operate.plan.steps import Release
 
-_VERSION_TAG = re.compile(r"[^@]+:v?(\d+\.\d+\.\d+)(-[^/@]*)?(@.*)?")
 _OLDEST_IMAGE = (0, 5, 0)
 """Older releases lack flags that the chart passes."""
 _WITH_ASKED_NAMES = (0, 6, 0)
@@ -31,8 +29,7 @@ def image_in(values: Mapping[str, Any]) -> str:
 
 def release_of(image: str) -> Version:
     """Return the release in an image's tag, or none if the tag is not a version."""
-    tag = _VERSION_TAG.fullmatch(image)
-    return numbers(tag[1]) if tag else ()
+    return numbers(tag_of(image), at_start=True, needs_patch=True)
 
 
 def check_image(image: str, *, has_asked_names: bool = False) -> str:

@@ -11,9 +11,9 @@ from peerd.explain.facts import dig
 from peerd.model import forms
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_yaml
 from peerd.model.forms import ConfigError, Form
-from peerd.model.istio_faults import numbers
 from peerd.model.mode import RunMode, refusal_of_removed
 from peerd.model.record import Record
+from peerd.model.versions import numbers
 from peerd.operate.check.istio_releases import RECOMMENDED, support_warnings
 from peerd.operate.install.implied import AUTOMATIC, Implied, asks_for_automatic_links
 from peerd.operate.install.versions import istio_warnings

@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from peerd.kube.resources import ROOTS_CONFIG_MAP
-from peerd.model.istio_faults import Version, dotted, numbers
+from peerd.model.versions import Version, dotted, numbers
 from peerd.operate.check.istio_releases import LINES
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions

@@ -28,11 +28,11 @@ from peerd.kube.resources import (
 from peerd.model import keys
 from peerd.model.address import ip_family
 from peerd.model.documents import UnreadableFileError, read_settings, write_yaml
-from peerd.model.istio_faults import Version
 from peerd.model.kube.core import ConfigMap
 from peerd.model.mesh import MeshConfig
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
+from peerd.model.versions import Version
 from peerd.operate.check.facts import container_argument, containers, variable
 from peerd.operate.check.istio_releases import version_of
 from peerd.operate.clusters import Cluster

@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator
 
-from peerd.model.istio_faults import faults_of, numbers
+from peerd.model.istio_faults import faults_of
 from peerd.model.mode import RunMode
+from peerd.model.versions import numbers
 from peerd.operate.check.istio_releases import RECOMMENDED
 
 KUBERNETES = (1, 30)

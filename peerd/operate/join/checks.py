@@ -6,8 +6,9 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import chain, combinations, count, permutations, product
 
 from peerd.model import forms, keys
-from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, READY_TOO_EARLY, asks_alone_for_waypoint, dotted
+from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, READY_TOO_EARLY, asks_alone_for_waypoint
 from peerd.model.mode import RunMode, refusal_of_removed
+from peerd.model.versions import dotted
 from peerd.operate.card_links import how_to_allow
 from peerd.operate.check.facts import variable
 from peerd.operate.check.istio_releases import advice, support_warnings, version_of

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping
 
 from peerd import __version__
-from peerd.model.istio_faults import Version, dotted, numbers
+from peerd.model.versions import Version, dotted, numbers
 from peerd.operate.install.fit import image_in, release_of
 from peerd.operate.install.releases import Values
 from peerd.operate.join import values

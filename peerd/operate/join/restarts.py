@@ -6,13 +6,13 @@ from copy import deepcopy
 from datetime import UTC, datetime
 from functools import partial
 
-from peerd.gateway.pod_settings import go_seconds
 from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import DAEMON_SET, DEPLOYMENT, POD, WORKLOAD_ENTRY, Resource
 from peerd.model import keys
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.istio_faults import DEAF_AFTER_REMOVAL, READY_TOO_EARLY, RELEASES_PAGE
 from peerd.model.key_values import split_list
+from peerd.model.units import parse_duration
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.check.istio_releases import RETIRED_REGISTRIES, has_fault, image_of
 from peerd.operate.errors import TooEarlyError
@@ -316,7 +316,7 @@ async def without_roots(site: Site, others: Sequence[Other]) -> set[Part]:
 def _renewal_seconds(site: Site) -> float:
     lifetimes = [variable(tree, _LIFETIME) for tree in site.istio.ztunnels]
     lifetimes.append(site.istio.proxy_variables.get(_LIFETIME))
-    return _RENEWED * max(go_seconds(each or "") or _DAY for each in lifetimes)
+    return _RENEWED * max(parse_duration(each or "", as_go=True) or _DAY for each in lifetimes)
 
 
 async def _await_renewal(site: Site) -> list[Action]:

@@ -20,8 +20,8 @@ from msgspec.structs import replace
 
 from peerd.identity import pem, x509_builder
 from peerd.model.address import Mode, Scope, Service, TunnelProtocol, Workload, parse_ip
-from peerd.model.istio_faults import numbers
 from peerd.model.resource import ADDRESS, ResourceChange
+from peerd.model.versions import numbers
 from peerd.transport.http2 import Http2Server
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tls import FixedTls, TlsMaterial

@@ -51,6 +51,7 @@ def test_a_size_with_room_gets_no_warning(facts):
         ({"mib": 470}, "size=medium"),
         ({"mib": 600, "limit": "805306368"}, "size=large"),
         ({"mib": 2_000, "limit": "3Gi"}, "request of 3000Mi and a limit of 5000Mi"),
+        ({"mib": 2_000, "limit": "3221225472000m"}, "request of 3000Mi and a limit of 5000Mi"),
         ({"services": 3_500}, "size=xlarge"),
         ({"services": 20_000, "gateway_limit": "4Gi"}, "the container `envoy` a memory request of"),
     ],

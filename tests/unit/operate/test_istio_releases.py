@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from peerd.model.istio_faults import dotted
 from peerd.model.mode import RunMode
+from peerd.model.versions import dotted
 from peerd.operate.check import components
 from peerd.operate.check.istio_releases import BULLETIN, LINES, RECOMMENDED, advice
 from tests.support.builders.checked_facts import cluster, mesh, pod

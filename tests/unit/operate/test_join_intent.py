@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from peerd import __version__
-from peerd.model.istio_faults import numbers
+from peerd.model.versions import numbers
 from tests.support.fakes.running_istio import Meshes, root_pem
 from tests.unit.operate.joining import JOIN, apart, refusal, steps, succeed
 
