@@ -1,6 +1,7 @@
 """Finds the Services that this release would close in clusters that still run an older peerd.
 
 It reads the clusters' objects, and runs this release's derivation on them. Nothing is written.
+A release that closes more adds its problem to `CLOSED_TO_PEERS`, and raises `CLOSING_RULES`.
 """
 
 from collections.abc import Sequence
@@ -11,7 +12,7 @@ from msgspec.structs import replace
 
 from peerd.derive.world import World
 from peerd.kube.base import NOT_FOUND, ApiError, ApiUnreachableError
-from peerd.kube.resources import DEPLOYMENT, GATEWAY, resource_of
+from peerd.kube.resources import DEPLOYMENT, resource_of
 from peerd.model import keys
 from peerd.model.changes import Change, ImportChange, ObjectChange, PeerChange
 from peerd.model.diagnostic import Diagnostic
@@ -20,12 +21,9 @@ from peerd.model.kube import kinds
 from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.kube.gateway import REMOTE_CLASS, Gateway
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.mesh import API_SERVER, Settings
-from peerd.model.older_versions import status_shows
-from peerd.model.problems.addon import AddonProblem
+from peerd.model.mesh import Settings
 from peerd.model.problems.checks import CheckProblem
-from peerd.model.problems.names import NameProblem
-from peerd.model.problems.waypoints import CLOSED_TO_PEERS, WaypointProblem
+from peerd.model.problems.waypoints import CLOSED_TO_PEERS
 from peerd.model.protection import CLOSING_RULES
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError
@@ -33,24 +31,10 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.install.running_istio import argument
 from peerd.operate.overview import Overview, read_overview
 from peerd.operate.trees import Tree, conditions
-from peerd.publish.service_conditions import FEDERATED
 from peerd.sources.decode import DecodeError, decode_checked, decode_tree
 from peerd.sources.faulty_policies import POLICIES
 
-_CLOSING = frozenset(
-    problem.code
-    for problem in (
-        *CLOSED_TO_PEERS,
-        WaypointProblem.ForeignRouteNotRefused,
-        WaypointProblem.RouteSkipsPeerPolicy,
-        WaypointProblem.WaypointChangesRequests,
-        WaypointProblem.WaypointHidesCallers,
-        WaypointProblem.WaypointWouldRelay,
-        WaypointProblem.AuthorizerHidesCallers,
-        AddonProblem.WaypointTakenForCaller,
-        NameProblem.ApiServerNotShared,
-    )
-)
+_CLOSING = frozenset(problem.code for problem in CLOSED_TO_PEERS)
 _UNREADABLE = ApiError, ApiUnreachableError, PageError
 
 
@@ -61,9 +45,9 @@ async def upgrade_closures(clusters: Sequence[Cluster]) -> list[tuple[str, Diagn
         with suppress(NotDoneError, *_UNREADABLE):  # no peerd answers there, which the commands report
             overviews[cluster] = await read_overview(cluster)
     older = [cluster for cluster, page in overviews.items() if page.closing_rules < CLOSING_RULES]
+    if not older:
+        return []
     try:
-        if not older or not any([await _has_waypoint(cluster) for cluster in overviews]):
-            return []
         upgraded = {cluster: await _read(cluster, page) for cluster, page in overviews.items()}
     except _UNREADABLE as error:
         return [(older[0].context, CheckProblem.UpgradeNotPreviewed.of(str(error)))]
@@ -111,8 +95,6 @@ class _UpgradedCluster:
     def closures(self) -> list[Diagnostic]:
         """Return the problems that stop calls, and that their objects do not show yet."""
         problems = {each for each in self._problems.values() if each and each.code in _CLOSING}
-        if FEDERATED in self._statuses.get(where := f"Service/{API_SERVER}", {}):
-            problems.add(NameProblem.ApiServerNotShared(where, "metadata.labels"))
         return [
             CheckProblem.UpgradeCloses(each.object, each.field, each.object, each.message, each.fix)
             for each in sorted(problems)
@@ -121,7 +103,7 @@ class _UpgradedCluster:
 
     def _is_shown(self, problem: Diagnostic) -> bool:
         written = self._statuses.get(problem.object, {}).values()
-        return status_shows(problem, " ".join(each.get("message", "") for each in written))
+        return any(f" {problem.code}]" in each.get("message", "") for each in written)
 
     def _apply(self, changes: Sequence[Change]) -> None:
         self._world.apply(changes)
@@ -131,11 +113,6 @@ class _UpgradedCluster:
             self.info = commit.info or self.info
             self.exports.update(commit.exports)
             self._problems.update(commit.diagnostics)
-
-
-async def _has_waypoint(cluster: Cluster) -> bool:
-    gateways = await cluster.client.list(GATEWAY, empty_on={NOT_FOUND})
-    return any("waypoint" in tree["spec"]["gatewayClassName"] for tree in gateways)
 
 
 async def _read(cluster: Cluster, page: Overview) -> _UpgradedCluster:

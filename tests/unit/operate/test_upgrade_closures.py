@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from peerd.model.protection import CLOSING_RULES
 from peerd.operate import links
-from tests.support.builders.attached import SERVER, TO_SERVICE, policy, route, to, waypoint
+from tests.support.builders.attached import SERVER, TO_SERVICE, policy, waypoint
 from tests.support.builders.kube_objects import HTTP, namespace, service
 from tests.support.fakes.running_istio import Meshes
 from tests.support.rigs.two_waypoints import BOUND, GLOBAL
@@ -15,7 +15,7 @@ UPGRADE = JOIN.replace("peerd:1", "peerd:2") + " --dry-run"
 
 
 @pytest.mark.provokes("UpgradeCloses", "UpgradeNotPreviewed")
-def test_the_plan_lists_what_one_cluster_closes_and_what_two_do(monkeypatch):
+def test_the_plan_lists_what_a_cluster_with_fewer_rules_would_close(monkeypatch):
     meshes = Meshes(monkeypatch)
     east, west = apart(meshes)
     succeed(meshes, JOIN)
@@ -25,18 +25,17 @@ def test_the_plan_lists_what_one_cluster_closes_and_what_two_do(monkeypatch):
         return replace(await links.read_overview(cluster), closing_rules=rules)
 
     monkeypatch.setattr("peerd.operate.upgrade_closures.read_overview", overview)
-    names = "reviews", "v1", "ported", "fine"
+    names = "reviews", "ported", "fine"
     services = [service(name, GLOBAL | BOUND, ports=[HTTP], selector={"app": "reviews"}) for name in names]
     for cluster in (east, west):
-        for tree in (namespace("shop"), *waypoint(), SERVER, *services, route(to(v1=1))):
+        for tree in (namespace("shop"), *waypoint(), SERVER, *services):
             cluster.api.put(tree)
     west.api.put(policy(TO_SERVICE))
     west.api.put(policy(TO_SERVICE | {"name": "ported"}, name="ported", ports=["80"]))
 
     plan = " ".join(succeed(meshes, UPGRADE).split())
     assert "west: the upgrade stops calls to Service/shop/ported" in plan
-    assert "east: the upgrade stops calls to Service/shop/v1" in plan
-    assert (plan.count("the upgrade stops"), meshes.writes) == (2, 0)
+    assert (plan.count("the upgrade stops"), meshes.writes) == (1, 0)
     assert "west was not read" in " ".join(succeed(meshes, UPGRADE.replace("east,west", "east")).split())
     rules = CLOSING_RULES
     assert "the upgrade stops" not in succeed(meshes, UPGRADE)
