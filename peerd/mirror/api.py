@@ -23,6 +23,8 @@ from peerd.mirror.kubeconfigs import MirrorCredentials, SecretEntry
 from peerd.mirror.manifests import KINDS
 from peerd.mirror.peer_state import ListVersion, PeerSyncState
 from peerd.mirror.store import PLURALS, Event, MirrorCollection, MirrorStore, WatchQueue, stored
+from peerd.model.istio_faults import version_of_istiod
+from peerd.model.versions import Version
 from peerd.transport.address import host_of
 from peerd.transport.base import Allowance
 from peerd.transport.http2 import Http2Server
@@ -102,6 +104,10 @@ class _IstiodRequest:
         asked = self.query.get("timeoutSeconds", "")
         return (int(asked) if re.fullmatch(r"[1-9][0-9]{0,2}", asked) else _LONGEST_WATCH) - self.age
 
+    @property
+    def istiod_version(self) -> Version:
+        return version_of_istiod(self.stream.metadata.get("user-agent", ""))
+
     def asks(self, parameter: str) -> bool:
         """Return whether a Boolean query parameter, such as `watch`, is true."""
         return self.query.get(parameter) in {"true", "1"}
@@ -124,7 +130,7 @@ class MirrorApi:
         address: str,
         store: MirrorStore,
         peer_state: Callable[[str], PeerSyncState] = lambda _name: PeerSyncState(),
-        began: Callable[[SecretEntry], None] = lambda _entry: None,
+        began: Callable[[SecretEntry, Version], None] = lambda _entry, _version: None,
     ) -> None:
         self._store = store
         self._peer_state = peer_state
@@ -177,6 +183,11 @@ class MirrorApi:
             if request.follows and request.plural in PLURALS:
                 counts.setdefault(request.entry, [0] * len(PLURALS))[PLURALS.index(request.plural)] += 1
         return counts
+
+    def istiod_versions(self) -> tuple[Version, ...]:
+        """Return the versions of the istiods that watch here. An empty version is an unknown one."""
+        agents = {request.stream.metadata.get("user-agent", "") for request in self._requests}
+        return tuple(sorted(set(map(version_of_istiod, agents))))
 
     def _context(self, server_name: str) -> ssl.SSLContext | None:
         """Return the TLS context with the certificate for this SNI, or None if no credentials match."""
@@ -284,7 +295,7 @@ class MirrorApi:
             await _send_list(request, texts, version)
         del objects, texts
         if client_version is None:
-            self._began(request.entry)
+            self._began(request.entry, request.istiod_version)
         if request.asks("watch"):
             await self._follow(request, collection)
 

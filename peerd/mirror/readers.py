@@ -14,6 +14,7 @@ from peerd.mirror.kubeconfigs import SecretEntry
 from peerd.mirror.secret import REPORT, ReplicaReport
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import Pod
+from peerd.model.versions import Version
 
 TAKEN_SECONDS = 5.0
 """The time that istiod gets to pass on to its proxies what it has read."""
@@ -37,6 +38,8 @@ class IstiodReaders:
         # By reader key: from and until when all istiods read the entry.
         self._read: dict[str, tuple[float, float]] = {}
         self.istiods = 0
+        self._versions: set[Version] = set()
+        self._knows_all = False
 
     def apply(self, changes: Iterable[ObjectChange]) -> None:
         """Update the set of ready istiod Pods, so that we notice an istiod that reads no mirror."""
@@ -57,19 +60,36 @@ class IstiodReaders:
         """Add our *own* watch counts to the other replicas', and note which entries all istiods read."""
         self._own = own
         rows: dict[str, list[list[int]]] = {}
-        for report in {**self._reports, self._key: own}.values():
+        reports = {**self._reports, self._key: own}.values()
+        for report in reports:
             for reader_key, row in report.readers.items():
                 rows.setdefault(reader_key, []).append(row)
         self._counts = {
             reader_key: [*map(sum, zip(*found, strict=False))] or [0] for reader_key, found in rows.items()
         }
         self.istiods = max([len(self.pods), *map(min, self._counts.values())])
+        self._note_versions(reports)
         self._read = {
             reader_key: span for reader_key, span in self._read.items() if now - span[1] <= _GAP_SECONDS
         }
         for reader_key, counts in self._counts.items():
             if min(counts) >= max(self.istiods, 1):
                 self._read[reader_key] = self._read.get(reader_key, (now, now))[0], now
+
+    def _note_versions(self, reports: Iterable[ReplicaReport]) -> None:
+        """While an istiod is not connected, it may be one that we have seen, so no version is forgotten."""
+        # A replica of an older release reports readers, but no versions.
+        told = {version for report in reports if report.readers for version in report.versions or [()]}
+        all_read = max(map(min, self._counts.values()), default=0) >= max(self.istiods, 1)
+        self._knows_all = all_read and () not in told
+        self._versions = (told if all_read else told | self._versions) - {()}
+
+    def versions(self, guessed: Sequence[Version]) -> Sequence[Version]:
+        """Return the versions in the istiods' user agents. Add those *guessed*, unless each has told one.
+
+        An image's tag may be anybody's number, and a Deployment changes before its Pods do.
+        """
+        return [*self._versions, *(() if self._knows_all else guessed or [()])]
 
     def skip(self, seconds: float) -> None:
         """Shift the recorded times by *seconds*, so that a pause of this process is no gap in the reading."""

@@ -18,9 +18,10 @@ from peerd.mirror.moves import SecretEntries, desired_entry, next_entries
 from peerd.mirror.peer_state import PeerSyncState
 from peerd.mirror.readers import TAKEN_SECONDS, IstiodReaders
 from peerd.model.clock import Clock
-from peerd.model.istio_faults import DEAF_AFTER_REMOVAL, IGNORES_LATE_CLUSTERS, Version
+from peerd.model.istio_faults import DEAF_AFTER_REMOVAL, IGNORES_LATE_CLUSTERS
 from peerd.model.key_values import split_list
 from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS
+from peerd.model.versions import Version
 
 # All in seconds.
 _NEW_ID_TIMEOUT = 10.0  # istiod asks for a new cluster at once, unless another Secret has its id
@@ -41,7 +42,7 @@ class SecretReconciler:
         self._readers = readers
         self._clock = clock
         self.url = ""
-        self.versions: Sequence[Version] = [()]  # of the istiods; () means unknown
+        self.versions: Sequence[Version] = [()]  # of istiod's Deployments; () means unknown
         self._entries: SecretEntries | None = None
         self._by_name: dict[str, dict[str, SecretEntry | None]] = {}
         self._request = ""
@@ -54,7 +55,7 @@ class SecretReconciler:
     @property
     def removal_needs_restart(self) -> bool:
         """Whether some istiod needs a restart after a cluster id that it has read leaves the Secret."""
-        return DEAF_AFTER_REMOVAL.affects_any(self.versions)
+        return DEAF_AFTER_REMOVAL.affects_any(self._readers.versions(self.versions))
 
     def update(self, entries: SecretEntries, annotations: Mapping[str, str]) -> None:
         """Record the Secret's current entries and annotations, and note when entries came or went."""
@@ -91,11 +92,11 @@ class SecretReconciler:
         """Postpone all deadlines for istiod by *seconds*, for which this process was paused."""
         self._due = {reader_key: due + seconds for reader_key, due in self._due.items()}
 
-    def began(self, entry: SecretEntry) -> None:
-        """Note that an istiod has got its first list of *entry*. If that came late, schedule a `wake`."""
+    def began(self, entry: SecretEntry, version: Version = ()) -> None:
+        """Note that an istiod of *version* has got its first list of *entry*. If late, schedule a `wake`."""
         now = self._clock.monotonic()
         may_be_late = entry.name != WAKE and now - self._added.get(entry.reader_key, now) > _IN_TIME
-        if may_be_late and IGNORES_LATE_CLUSTERS.affects_any(self.versions):
+        if may_be_late and IGNORES_LATE_CLUSTERS.affects_any([version] if version else self.versions):
             self._wake_at = [now + delay for delay in _WAKE_AFTER]
 
     def wake(self) -> dict[str, bytes | None]:

@@ -39,6 +39,7 @@ class ReplicaReport(Record, frozen=True):
 
     readers: dict[str, list[int]] = {}  # by `SecretEntry.reader_key`
     unheard: tuple[str, ...] = ()  # the mirrors whose peers it is not connected to
+    versions: tuple[tuple[int, ...], ...] = ()  # of the istiods that watch, by their user agents
 
 
 class _MirrorSecretMetadata(KubeRecord, frozen=True):

@@ -138,7 +138,7 @@ class Mirrors:
         await self._api.close(grace)
 
     def follow_istiods(self, flags: IstiodFlags | None) -> None:
-        """Record the versions of the running istiods, which decide the workarounds for the Secret."""
+        """Record the versions in istiod's Deployments. They count until the istiods have told their own."""
         self._reconciler.versions = istiod_versions(flags)
 
     def problems(self) -> Iterator[Diagnostic]:
@@ -305,7 +305,7 @@ class Mirrors:
         }
         by_key = {entry.reader_key: counts for entry, counts in readers.items()}
         unheard = tuple(name for name, peer in peers.items() if not peer.is_connected)
-        self.readers.update(ReplicaReport(by_key, unheard), now)
+        self.readers.update(ReplicaReport(by_key, unheard, self._api.istiod_versions()), now)
         if not self.readers.istiods:
             self._no_istiod_at = now
         self._reconciler.follow_readers(peers)

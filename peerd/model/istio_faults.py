@@ -115,16 +115,27 @@ def asks_alone_for_waypoint(service: Mapping[str, str], namespace: Mapping[str, 
     return own in {"1", "t", "true"} and above != "true"
 
 
+def istio_release(text: str) -> Version:
+    """Return the release of Istio that *text* names, or none.
+
+    A tag such as `1.31` may follow the newest patch. A number before the first release with ambient mode, or
+    one such as `2026.3.1`, is somebody else's, or the 1.0.0 of Istio's source.
+    """
+    version = numbers(text, needs_patch=True)
+    return version if _FIRST_AMBIENT <= version < (2,) else ()
+
+
 def version_of_image(image: str) -> Version:
-    """Return Istio's version from a tag, or none. A tag such as `2026.3` is somebody else's number."""
-    version = numbers(tag_of(image))
-    return version if version[:1] == SUPPORTED[:1] else ()
+    return istio_release(tag_of(image))
 
 
 def version_of_program(image: str, labels: Mapping[str, str]) -> Version:
-    """Return Istio's version from a tag, or else from the labels that Istio's charts and istioctl write.
+    """Return Istio's version from a tag, or else from the labels that Istio's charts and istioctl write."""
+    labelled = (istio_release(labels.get(key, "")) for key in _VERSION_LABELS)
+    return version_of_image(image) or next(filter(None, labelled), ())
 
-    A number before the first release with ambient mode is somebody else's, or the 1.0.0 of Istio's source.
-    """
-    labelled = (numbers(labels.get(key, "")) for key in _VERSION_LABELS)
-    return version_of_image(image) or next((each for each in labelled if _FIRST_AMBIENT <= each < (2,)), ())
+
+def version_of_istiod(user_agent: str) -> Version:
+    """Return the version in a user agent such as `pilot-discovery/1.31.0`, or none."""
+    program, _, rest = user_agent.partition("/")
+    return istio_release(rest.partition(" ")[0]) if program == "pilot-discovery" else ()

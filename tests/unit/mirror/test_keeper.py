@@ -12,6 +12,7 @@ from peerd.mirror.readers import IstiodReaders
 from peerd.mirror.reconciler import SecretReconciler
 from peerd.mirror.secret import ReplicaReport
 from peerd.model.changes import ObjectChange
+from peerd.model.istio_faults import version_of_istiod
 from peerd.model.kube.core import Pod
 from peerd.model.kube.meta import ObjectKey
 from tests.support.builders.kube_objects import SYSTEM, pod
@@ -31,7 +32,7 @@ class Cluster:
     def __init__(self, *real):
         self.now, self.data, self.annotations = 2e9, {}, {}
         self.real, self.taken = set(real), {}
-        self.peers = {"west": PeerSyncState()}
+        self.peers, self.agents = {"west": PeerSyncState()}, ()
         self.restart()
 
     def time(self):
@@ -54,7 +55,8 @@ class Cluster:
             if not self.now % 3:
                 self._istiod()
             counts = {} if is_away else {entry.reader_key: [1] * 6 for entry in self.taken.values()}
-            self.readers.update(ReplicaReport(counts), self.now)
+            versions = tuple(map(version_of_istiod, self.agents))
+            self.readers.update(ReplicaReport(counts, versions=versions), self.now)
             self.keeper.follow_readers(self.peers)
             changed = self.data | self.keeper.changes(self.peers) | self.keeper.wake()
             self.data = {key: text for key, text in changed.items() if text is not None}
@@ -158,6 +160,35 @@ def test_no_id_goes_unasked_while_an_istiod_would_need_a_restart_for_it():
     assert cluster.run(5) == cluster.run(200) == ["north", "west"]
     CAUSES["request"](cluster)
     assert cluster.run(40) == ["west"]
+
+
+@pytest.mark.parametrize(
+    ("deployment", "agents", "is_away", "stays"),
+    [
+        ((1, 31, 6), ["pilot-discovery/1.31.1"], False, True),
+        ((1, 31, 6), ["pilot-discovery/1.31.1", "pilot-discovery/1.31.6"], False, True),
+        ((1, 31, 6), ["pilot-discovery/1.31.1"], True, True),
+        ((1, 31, 0), ["pilot-discovery/1.31.6"], False, False),
+        ((), ["pilot-discovery/1.31.6"], False, False),
+        ((), ["pilot-discovery/1.31.6"], True, True),
+        ((1, 31, 0), ["pilot-discovery/unknown"], False, True),
+        ((1, 31, 6), ["kubectl/v1.31.0"], False, False),
+    ],
+)
+def test_the_connected_istiods_decide_whether_an_unlinked_id_stays(deployment, agents, is_away, stays):
+    cluster = Cluster()
+    cluster.keeper.versions, cluster.agents = [deployment], agents
+    cluster.peers["north"] = PeerSyncState()
+    cluster.run(30)
+    del cluster.peers["north"]
+    assert ("north" in cluster.run(10, is_away=is_away)) == stays
+
+
+def test_a_late_list_wakes_only_an_istiod_that_needs_it_by_its_own_word():
+    cluster = Cluster()
+    cluster.run(30)
+    cluster.keeper.began(cluster.taken["west"], (1, 31, 0))
+    assert cluster.run(4) == ["west"]
 
 
 def test_peers_over_the_limit_displace_none_and_the_secret_fits_during_a_move():

@@ -248,6 +248,9 @@ def test_a_name_is_derived_from_a_context(context, name):
         ),
         (DIGEST, {"operator.istio.io/version": "1.30.3"}, (1, 30, 3)),
         (DIGEST, {"app.kubernetes.io/version": "1.0.0"}, ()),
+        ("pilot:1.31", {"app.kubernetes.io/version": "1.31.6"}, (1, 31, 6)),
+        ("pilot:1.4.2", {"app.kubernetes.io/version": "1.31.0"}, (1, 31, 0)),
+        ("pilot:1.30", {"app.kubernetes.io/version": "1.30"}, ()),
     ],
 )
 def test_labels_count_where_the_tag_has_no_version(image, labels, version):
