@@ -719,7 +719,7 @@ GATEWAY_TUNNELS = Limit("gateway_tunnels", 50_000, "tunnels",
     "New tunnels are refused.",
     "Counts the tunnels from one replica to one name. Each tunnel is a TCP connection, and the replica's"
     " address has 28,000 source ports for each destination Pod.",
-    "`envoy_cluster_upstream_rq_pending_overflow`")
+    "`envoy_cluster_upstream_rq_pending_overflow` and `envoy_cluster_upstream_rq_active_overflow`")
 GATEWAY_RESETS = Limit("gateway_resets", 500, "streams",
     "The connection is closed if most streams were reset within a second of their start.",
     "Counts the finished streams of one connection. So many early resets indicate an attack"

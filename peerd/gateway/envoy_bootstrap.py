@@ -33,7 +33,7 @@ _TYPES = "type.googleapis.com/envoy."
 # these, which Envoy creates at its first call.
 _OF_A_NAME = (
     "cx_(active|total|connect_fail|connect_timeout|none_healthy|[rt]x_bytes_total)",
-    "rq_(total|[25]xx|retry|pending_active|pending_overflow)",
+    "rq_(total|[25]xx|retry|pending_active|(pending|active)_overflow)",
 )
 _STATISTICS = (
     r"([^c]|c[^l]|cluster[^.]).*",  # all that are not about one cluster

@@ -36,6 +36,8 @@ class NodePorts:
             {node.name for node in nodes if node.ready},
             {node.name for node in nodes if not node.is_leaving},
             {node.name for node in nodes if not node.is_excluded},
+            # AKS and AWS's termination handler only cordon a node that they take back.
+            {node.name for node in nodes if not node.is_cordoned},
         ]
         if service.spec.external_traffic_policy == "Local":
             selector = service.spec.selector.items()

@@ -18,7 +18,7 @@ from peerd.model.record import Record, shared
 
 _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
 _NO_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
-# The cluster autoscaler, Karpenter since and before 1.0, AWS, GKE and Kubernetes taint a node that goes away.
+# The cluster autoscaler, Karpenter since and before 1.0, clouds and Kubernetes taint a node that goes away.
 _LEAVING = frozenset(
     {
         "ToBeDeletedByClusterAutoscaler",
@@ -27,12 +27,13 @@ _LEAVING = frozenset(
         "aws-node-termination-handler/spot-itn",
         "aws-node-termination-handler/asg-lifecycle-termination",
         "aws-node-termination-handler/scheduled-maintenance",
+        "cloudprovider.azure.microsoft.com/draining",
         "cloud.google.com/impending-node-termination",
         "node.cloudprovider.kubernetes.io/shutdown",
         "node.kubernetes.io/out-of-service",
     }
 )
-_LEAVING_CONDITIONS = "PreemptScheduled", "TerminateScheduled"  # of Azure
+_PREEMPTED = "PreemptionScheduled"  # a condition of Azure; its VMEventScheduled also covers harmless pauses
 # Virtual nodes run no kube-proxy, so they have no node ports. These labels or taints mark them.
 _VIRTUAL_LABELS = frozenset(
     {
@@ -60,6 +61,7 @@ class NodeEntrance(Record, frozen=True):
     is_leaving: bool = False
     is_excluded: bool = False  # from load balancers
     internal: str = ""  # its second address, if `address` is an external one
+    is_cordoned: bool = False
 
 
 def node_entrance(node: Node) -> NodeEntrance | None:
@@ -76,13 +78,15 @@ def node_entrance(node: Node) -> NodeEntrance | None:
         and conditions.get("NetworkUnavailable") != "True"
         and not node.metadata.deletion_timestamp
     )
-    is_leaving = not _LEAVING.isdisjoint(taints) or "True" in map(conditions.get, _LEAVING_CONDITIONS)
+    is_leaving = not _LEAVING.isdisjoint(taints) or conditions.get(_PREEMPTED) == "True"
     first = {each.type: each.address for each in reversed(node.status.addresses) if each.address}
     internal = first.get("InternalIP", "")
     if not (address := first.get("ExternalIP", internal)):
         return None
     is_excluded, second = _NO_LOAD_BALANCERS in marks, "" if internal == address else internal
-    return NodeEntrance(node.metadata.name, address, ready, is_leaving, is_excluded, second)
+    return NodeEntrance(
+        node.metadata.name, address, ready, is_leaving, is_excluded, second, node.spec.unschedulable
+    )
 
 
 def node_ips(node: Node) -> tuple[bytes, ...]:

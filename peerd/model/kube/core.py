@@ -49,6 +49,7 @@ class NodeSpec(KubeRecord, frozen=True):
     """The spec of a Node."""
 
     taints: tuple[Taint, ...] = ()
+    unschedulable: bool = False
 
 
 class Node(KubeObject, frozen=True):
