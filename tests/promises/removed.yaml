@@ -2,6 +2,10 @@
 # A name may go only if users gain, and the changelog has the upgrade step. A problem's code may go when the
 # problem cannot occur any more. test_names.py prints the lines to add. Empty this table after a release.
 
-The modes split, beside and both are gone: {}
+The modes split, beside and both are gone:
+  commands: [peerd install --mode=beside, peerd install --mode=split]
+
+The label istio.io/global=false now keeps a Service local:
+  problems: [SharedDespiteLabel]
 
 Only releases before 0.12.0 needed them: {}

@@ -24,6 +24,13 @@ LOCAL_ONLY = Reach(opted_out=True)
 SHARING_LABEL = f"{ISTIO_GLOBAL}=true"  # the label that advice names for sharing a Service
 
 
+def is_kept_local(service: Metadata) -> bool:
+    """Return whether a Service's own labels keep it from being shared. Its own scope counts first."""
+    if scope := SCOPE.read(service):
+        return scope == "cluster"
+    return service.labels.get(ISTIO_GLOBAL, "").lower() == "false"
+
+
 def read_reach(
     service: Metadata,
     namespace: Metadata | None,
@@ -36,6 +43,8 @@ def read_reach(
     The Service's scope wins over the Namespace's, and a ServiceExport makes it global. A rule adds the
     ordinary name to a scope. It never widens one, and yields to a takeover label beside one.
     """
+    if is_kept_local(service):
+        return Reach(takeover=True) if TAKEOVER.read(service) and not SCOPE.read(service) else LOCAL_ONLY
     scope = SCOPE.read(service, namespace)
     if has_export and not SCOPE.read(service) and scope != "global-only":
         scope = "global"

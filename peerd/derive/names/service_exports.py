@@ -8,10 +8,10 @@ from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.derive.names.global_names import GlobalName
+from peerd.derive.names.scope import is_kept_local
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, name_of
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.keys import SCOPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.problems.base import Problem
@@ -59,7 +59,7 @@ class ServiceExports:
         return keyed((*moved, *_without_effect(where, export, service)))
 
     def _cause(self, service: Service) -> Problem[()]:
-        if SCOPE.read(service.metadata) == "cluster":
+        if is_kept_local(service.metadata):
             return ServiceExportProblem.ExportOverruled
         if service.metadata.namespace == self._system_namespace:
             return ServiceExportProblem.ExportInSystemNamespace

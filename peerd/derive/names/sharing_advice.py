@@ -64,8 +64,6 @@ def idle_service_labels(
     elif label == "true" and not reach.takeover:
         owner = "Service" if TAKEOVER.name in service.labels else "Namespace"
         yield LabelProblem.TakeoverOverridesGlobalLabel(where, _FIELD, owner)
-    elif label == "false" and reach.scope is not None and not SCOPE.read(service):
-        yield LabelProblem.SharedDespiteLabel(where, _FIELD)
     elif takeover == "false" and reach.takeover:
         # With the label's own field, the condition Takeover would say "Refused".
         yield LabelProblem.TakeoverDespiteLabel(where, "metadata.labels")

@@ -73,11 +73,6 @@ class LabelProblem(Area):
         "label it solo.io/service-scope=global, and call its global name",
         subject="the label istio.io/global",
     )
-    SharedDespiteLabel = Warn[()](
-        "is false, but the Namespace, a ServiceExport or a rule of the mesh shares the Service",
-        "to keep it in this cluster, label it solo.io/service-scope=cluster",
-        subject="the label istio.io/global",
-    )
     TakeoverDespiteLabel = Warn[()](
         "solo.io/service-takeover=false has no effect: it counts only with the scope global or segment",
         "to keep the ordinary name in this cluster, label the Service solo.io/service-scope=global",

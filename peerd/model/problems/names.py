@@ -201,7 +201,9 @@ class ServiceExportProblem(Area):
         "Failed",
     )
     ExportOverruled = Error[()](
-        "the Service has the label solo.io/service-scope=cluster, which wins", "remove the label", "Failed"
+        "the Service has the label solo.io/service-scope=cluster or istio.io/global=false, which wins",
+        "remove the label",
+        "Failed",
     )
     ExportInSystemNamespace = Error[()](
         "Services of the system namespace are not shared", "move it to another namespace", "Failed"

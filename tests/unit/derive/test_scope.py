@@ -40,7 +40,11 @@ def reach(own, inherited, rules):
         ({"istio.io/global": "true", SCOPE: "cluster"}, {}, LOCAL_ONLY),
         ({"istio.io/global": "true", SCOPE: "global"}, {}, Reach(GLOBAL, takeover=True)),
         ({"istio.io/global": "true"}, {SCOPE: "segment"}, Reach(FederationScope.SEGMENT, takeover=True)),
-        ({"istio.io/global": "false"}, {}, Reach()),
+        ({"istio.io/global": "false"}, {}, LOCAL_ONLY),
+        ({"istio.io/global": "false"}, {SCOPE: "global-only"}, LOCAL_ONLY),
+        ({"istio.io/global": "False"}, {SCOPE: "global", TAKEOVER: "true"}, LOCAL_ONLY),
+        ({"istio.io/global": "false", TAKEOVER: "true"}, {SCOPE: "global"}, Reach(takeover=True)),
+        ({"istio.io/global": "false", SCOPE: "global"}, {}, Reach(GLOBAL)),
     ],
 )
 def test_the_service_wins_over_the_namespace_and_a_rule_widens_no_scope(own, inherited, expected):

@@ -151,7 +151,6 @@ ENTRY = kube_object("ServiceEntry", "db", "shop", labels=BY_RULE, spec={"hosts":
         case("GlobalLabelOnNamespace", "Namespace/shop", shop(BY_RULE)),
         case("GlobalLabelOnEntry", "ServiceEntry/shop/db", put("ServiceEntry", ENTRY)),
         case("KeyInWrongField", SERVICE, ours({}, selector=BY_RULE)),
-        case("SharedDespiteLabel", SERVICE, ours({"istio.io/global": "false"}), shop(GLOBAL)),
         case("TakeoverDespiteLabel", SERVICE, ours(BY_RULE | {TAKEOVER: "false"})),
         case("ScopeOverridesGlobalLabel", SERVICE, ours(LOCAL | {TAKEOVER: "true"})),
     ],
