@@ -7,7 +7,7 @@ import click
 from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.manifests import directory_option, show_file, wait_option
 from peerd.cli.parameters import Text, choice
-from peerd.cli.questions import ask_on_terminal, yes_option
+from peerd.cli.questions import ask_first, yes_option
 from peerd.cli.terminal import fail, say
 from peerd.kube.resources import SERVICE
 from peerd.model import forms
@@ -75,7 +75,7 @@ async def _ask_before_change(cluster: Cluster, namespace: str, service_type: str
     _, (*_, gateway) = await work.plan(cluster, namespace, "")
     metadata, former = gateway["metadata"], manifests.service_type(gateway)
     if former != service_type and await cluster.client.get(SERVICE, metadata["namespace"], metadata["name"]):
-        ask_on_terminal(
+        ask_first(
             [f"Change the gateway of {cluster} from {former} to {service_type}"],
             "those to this cluster FAIL until its peers have the new address",
         )

@@ -12,10 +12,10 @@ import click
 
 from peerd.cli.contexts import context_option, kubeconfig_option
 from peerd.cli.parameters import Duration, InputFile, choice
-from peerd.cli.questions import ask_on_terminal
+from peerd.cli.questions import ask_first
 from peerd.cli.terminal import fail, say
 from peerd.kube.kubeconfig import CredentialsError
-from peerd.model.istio_faults import dotted
+from peerd.model.versions import dotted
 from peerd.operate.clusters import current_context, has_context
 from peerd.operate.errors import FINDINGS, NotDoneError
 from peerd.operate.install import fit, script
@@ -41,9 +41,9 @@ Examples:
 @context_option
 @click.option(
     "--mode",
-    type=choice("standalone", "addon", "split", "beside"),
+    type=choice("standalone", "addon"),
     show_default="the mode in the install file, or standalone",
-    help="Whether peerd runs alone or with an istiod. In all modes but standalone, istiod is installed too.",
+    help="Whether peerd runs alone or with an istiod. In mode addon, istiod is installed too.",
 )
 @click.option(
     "--wait",
@@ -52,6 +52,7 @@ Examples:
     type=Duration(),
     help="How long to wait for the control plane, and then for the rest; 0: not at all.",
 )
+@click.option("--force", is_flag=True, help="Give a running cluster another network or trust domain.")
 @click.option("--generate", is_flag=True, help="Print the commands, and run nothing.")
 @click.option(
     "-o",
@@ -66,6 +67,7 @@ def install(
     context: str,
     mode: str | None,
     patience: float,
+    force: bool,
     generate: bool,
     output: str | None,
 ) -> None:
@@ -81,7 +83,7 @@ def install(
         fail("--output: can be used only with --generate")
     try:
         wanted, warnings = read_install_file(description.read(), mode or "", sees_cluster=not output)
-        text = gitops(wanted, output) if output else script.script(wanted, kubeconfig, context)
+        text = gitops(wanted, output) if output else script.script(wanted, kubeconfig, context, force=force)
     except InvalidInstallFileError as error:
         *others, last = (f"{description.name}: {problem}" for problem in error.problems)
         for problem in others:
@@ -104,14 +106,14 @@ def install(
     if generate:
         click.echo(text, nl=False)
         return
-    _carry_out(wanted, Tools(kubeconfig, context), patience)
+    _carry_out(wanted, Tools(kubeconfig, context), patience, force=force)
 
 
-def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
+def _carry_out(wanted: InstallFile, tools: Tools, patience: float, *, force: bool) -> None:
     _ask_about_context(wanted, tools)
     say("Checking tools, versions, permissions and charts")
     found = Preflight(wanted, tools)
-    found.look()
+    found.look(force=force)
     check_install(found, tools)
     for warning in found.warnings:
         say(f"peerd: warning: {warning}", error=True)
@@ -128,8 +130,8 @@ def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
             asyncio.run(carry_out(step, say, patience))
         except NotDoneError as error:
             is_taken = re.search("ownership|conflict", str(error)) and not wanted.takes_ownership
-            force = " To take over objects that others installed, write `onConflict: Force`."
-            _stop([str(error)], _AGAIN + (force if is_taken else ""))
+            advice = " To take over objects that others installed, write `onConflict: Force`."
+            _stop([str(error)], _AGAIN + (advice if is_taken else ""))
     say(f"Cluster {wanted.cluster} is {'ready' if patience else 'installed'}")
     if wanted.implied.leaves_gateway:
         where = f" --context {shlex.quote(tools.context)}" if tools.context else ""
@@ -146,9 +148,10 @@ def _ask_about_context(wanted: InstallFile, tools: Tools) -> None:
                 f" {wanted.cluster}; name the right one with --context",
                 error=True,
             )
-            ask_on_terminal(
+            ask_first(
                 [f"Install cluster {wanted.cluster} in context {current}"],
                 "none fails, because the command refuses a cluster that has another name",
+                instead="--context",
             )
 
 

@@ -8,7 +8,7 @@ import click
 
 from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.parameters import Address, CommaList, IpAddresses, Text, UserPath
-from peerd.cli.questions import ask_on_terminal, yes_option
+from peerd.cli.questions import ask_first, yes_option
 from peerd.cli.terminal import fail, say, say_table
 from peerd.model import forms
 from peerd.model.documents import write_yaml
@@ -166,9 +166,7 @@ async def remove(session: Session, *, machine: str, contexts: tuple[str, ...], y
     namespace, _, name = machine.partition("/")
     cluster = await _cluster(session, contexts)
     if not yes:
-        ask_on_terminal(
-            [f"Delete the objects of machine {machine} in {cluster}"], "those from and to it FAIL"
-        )
+        ask_first([f"Delete the objects of machine {machine} in {cluster}"], "those from and to it FAIL")
     await work.remove(cluster, namespace, name, say)
 
 

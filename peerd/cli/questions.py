@@ -13,10 +13,6 @@ from peerd.operate.errors import FINDINGS
 yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 
 
-def has_terminal() -> bool:
-    return all(stream and stream.isatty() for stream in (sys.stdin, sys.stdout))
-
-
 def confirm(question: str) -> bool:
     """Ask for a yes. asyncio's handler of Ctrl-C only cancels a task, so the prompt would stay."""
     handler = signal.getsignal(signal.SIGINT)
@@ -29,14 +25,17 @@ def confirm(question: str) -> bool:
         signal.signal(signal.SIGINT, handler)
 
 
-def ask_on_terminal(steps: Iterable[str], effect: str) -> None:
-    """Show a plan, and exit unless the user agrees. Jobs and pipelines cannot answer, so they go on."""
-    if not has_terminal():
-        return
+def ask_first(steps: Iterable[str], effect: str, *, instead: str = "--yes") -> None:
+    """Show a plan, and exit unless the user agrees. A script passes the option *instead*."""
     say("Plan:", bold=True)
     for step in steps:
         say(f"  {step}")
     say(f"  Calls: {effect}")
-    if not confirm("Carry out this plan?"):
-        say("Nothing was changed.")
-        sys.exit(FINDINGS)
+    try:
+        if confirm("Carry out this plan?"):
+            return
+    except click.Abort:  # the input has ended, or Ctrl-C
+        say("")
+        say(f"peerd: error: the question got no answer; in a script, add {instead}", error=True)
+    say("Nothing was changed.")
+    sys.exit(FINDINGS)

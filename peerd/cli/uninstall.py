@@ -9,7 +9,7 @@ import click
 
 from peerd.cli.contexts import context_option
 from peerd.cli.parameters import Seconds, Text
-from peerd.cli.questions import ask_on_terminal, yes_option
+from peerd.cli.questions import ask_first, yes_option
 from peerd.cli.terminal import fail, say
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
@@ -64,7 +64,7 @@ def uninstall(
 ) -> None:
     """Remove what peerd wrote into a cluster. After `peerd join`, use `peerd leave` instead.
 
-    While peerd runs, the command needs --deployment. On a terminal, it shows its plan and asks first.
+    While peerd runs, the command needs --deployment. It shows its plan and asks first.
     """
 
     async def run() -> None:
@@ -72,7 +72,7 @@ def uninstall(
             cleaner = Uninstall(client, system_namespace, say)
             steps = await cleaner.plan(deployment, purge=purge)
             if not yes:
-                ask_on_terminal([f"In {where}:", *steps], "those from and to other clusters FAIL")
+                ask_first([f"In {where}:", *steps], "those from and to other clusters FAIL")
             await cleaner.run(deployment, purge=purge, patience=patience)
 
     try:

@@ -157,7 +157,6 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     description.write_text(description.read_text() + "scalingProfile: Demo\n")
     output = shell.run("peerd install east.yaml")
     assert output.endswith("Cluster east is ready\n")
-    assert "changes from" not in output
     east.until(partial(replicas, east, "istio-eastwest", 1), "the gateway has one replica")
     link = "gateways.gateway.networking.k8s.io istio-remote-peer-west --namespace istio-system"
     assert ADDRESSES["west"] in shell.run(f"kubectl get {link} --output yaml"), "links stay"
@@ -166,9 +165,9 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     output = shell.run("! peerd install east.yaml")
     assert "peerd runs in another mode here; first follow docs/platform/migration.md" in output
     moved = "sed 's/east-net/b/; s/^mode:.*/trustDomain: c/' east.yaml | peerd install - --generate"
-    output = shell.run(f"{moved} | sed '/^# Namespace/,$d' | sh")  # only the checks
-    assert "network: changes from east-net to b;" in output
-    assert "trustDomain: changes from cluster.local to c;" in output
+    checks = "sed '/^# Namespace/,$d' | sh"
+    assert "network: would change from east-net to b;" in shell.run(f"! {moved} | {checks}")
+    shell.run(f"{moved} --force | {checks}")
 
     description.write_text(description.read_text().replace("mode: split\n", ""))
     shell.run(commands(section("docs/platform/upgrade.md", "Upgrade and roll back")))
@@ -204,7 +203,7 @@ def test_the_manifests_install_and_uninstall_without_helm(api_server, clusters):
     cluster.until(partial(cluster.ready, "peerd"), "peerd is ready")
     words = " ".join(section("docs/platform/upgrade.md", "Uninstall").split())
     uninstall, delete = re.findall(r"`(peerd uninstall [^`]+|kubectl delete -k [^`]+)`", words)
-    shell.run(f"{uninstall.replace('FILE', '$KUBECONFIG')}\n{delete}")
+    shell.run(f"{uninstall.replace('FILE', '$KUBECONFIG')} --yes\n{delete}")
     assert ours(api_server) == {"configmaps/istio-ca-root-cert", "secrets/istio-ca-secret"}
 
 

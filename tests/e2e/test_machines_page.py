@@ -125,6 +125,7 @@ async def test_the_pages_commands_connect_a_machine(two_api_servers, clusters, t
         assert (machine.root / "etc/ztunnel/token").read_text() not in {first, second}
 
         (listing,) = blocks("List and remove machines")
+        listing = listing.replace("machine remove", "machine remove --yes")
         (listed,) = outputs("List and remove machines")
         assert comparable(await run(listing)) == comparable(listed)
         refused = machine.run("systemctl start ztunnel-token.service").stderr

@@ -250,13 +250,11 @@ async def test_nothing_goes_while_a_peerd_runs_that_is_not_named(cluster, words)
     assert (code, "`peerd leave`" in output, everything(cluster)) == (2, True, before)
 
 
-async def test_on_a_terminal_the_plan_names_the_load_balancer_and_needs_a_yes(cluster, monkeypatch):
+async def test_the_plan_names_the_load_balancer_and_stops_if_nobody_answers(cluster):
     spec = {"type": "LoadBalancer", "ports": [{"port": 15008}]}
     service = kube_object("Service", "edge", SYSTEM, labels=LABELS, spec=spec)
     cluster.admin.apply(service, manager=FIELD_MANAGER)
     cluster.admin.create(control_plane("peerd", 1))
-    monkeypatch.setattr("peerd.cli.questions.has_terminal", lambda: True)
-    monkeypatch.setattr("click.confirm", lambda _: False)
     before, words = everything(cluster), ["uninstall", "--deployment=peerd"]
     code, output = await peerd_uninstall(cluster.kubeconfig(), words)
     assert (code, "istio-system/edge and its load balancer" in output, everything(cluster)) == (
@@ -318,7 +316,7 @@ async def test_after_real_clusters_were_linked_everything_is_as_before(clusters)
     await east.until(written, 30, "east has written something of every kind")
     for replica in east.replicas.values():
         await replica.stop()
-    code, output = await peerd_uninstall(east.api.kubeconfig(), ["uninstall"])
+    code, output = await peerd_uninstall(east.api.kubeconfig(), ["uninstall", "--yes"])
     assert code == 0, output
     # The chart makes this Secret, and removes it with the key that peerd has put in.
     admin.delete(kube_object("Secret", "peerd-succession", "istio-system"))
@@ -328,5 +326,5 @@ async def test_after_real_clusters_were_linked_everything_is_as_before(clusters)
     names = {tree["metadata"]["name"] for path, tree in after.items() if path in kept}
     assert names == {*KEPT[1:]}
     assert {path: tree for path, tree in after.items() if path not in kept} == before
-    code, output = await peerd_uninstall(east.api.kubeconfig(), ["uninstall", "--purge"])
+    code, output = await peerd_uninstall(east.api.kubeconfig(), ["uninstall", "--yes", "--purge"])
     assert (code, everything(east.api)) == (0, before), output

@@ -150,7 +150,6 @@ async def test_in_the_wrong_cluster_each_command_refuses_or_asks_or_is_harmless(
     (tmp_path / "east.card").write_text(write_yaml([write_card(cards.card("east"))]))
     await install_east(east, west, mode)
     questions: list[str] = []
-    monkeypatch.setattr("peerd.cli.questions.has_terminal", lambda: True)
     monkeypatch.setattr("click.confirm", lambda question: bool(questions.append(question)))
     in_west, wanted, seen = objects(west), IN_BOTH_MODES | IN_ONE_MODE[mode] | ADDING, {}
     after = await asyncio.to_thread(objects, east)

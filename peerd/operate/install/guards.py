@@ -1,7 +1,7 @@
 """Shell commands that compare the running mesh with an install file, before anything changes.
 
 `peerd install` and its printed script run the same commands. A refusal ends the shell with 1, and so does an
-error of kubectl. Warnings go to the standard output.
+error of kubectl.
 """
 
 import shlex
@@ -9,13 +9,14 @@ from collections.abc import Iterable
 
 from peerd.explain.facts import dig
 from peerd.model import keys
+from peerd.model.mode import REMOVED_MODES, refusal_of_removed
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.plan.steps import Release
 from peerd.operate.plan.tools import Tools
 
 MANAGER = "peerd-install"
 ISTIODS = "--all-namespaces --selector 'app=istiod,app.kubernetes.io/name!=peerd'"
-WARNING = "warning: "
+_ON_PURPOSE = "Correct the install file. If you mean this change, run peerd install with --force."
 _FIRST = ".spec.template.spec.containers[0]"
 
 
@@ -30,12 +31,19 @@ def running_arguments(wanted: InstallFile, tools: Tools) -> str:
     )
 
 
-def same_cluster(wanted: InstallFile, planned: Iterable[Release], tools: Tools) -> str:
-    """Refuse another name or mode, and warn of another network or trust domain.
+def same_cluster(wanted: InstallFile, planned: Iterable[Release], tools: Tools, *, force: bool) -> str:
+    """Refuse another name or mode. Without *force*, also refuse another network or trust domain.
 
     Under a new name, ztunnels get no certificates (D87). In a new mode, calls fail unless istiod and the
     ztunnels are prepared.
     """
+    removed = "".join(
+        f"  *--mode={mode}*) echo {shlex.quote(refusal_of_removed(mode))} >&2; exit 1 ;;\n"
+        for mode in REMOVED_MODES
+    )
+    place = (
+        f'if [ -n "$arguments" ]; then\n{_network(wanted, tools)}{_trust_domain(wanted, planned, tools)}fi\n'
+    )
     return (
         f"arguments=$({running_arguments(wanted, tools)}) || exit 1\n"
         "for word in $arguments; do\n"
@@ -51,14 +59,16 @@ def same_cluster(wanted: InstallFile, planned: Iterable[Release], tools: Tools) 
         "done\n"
         'case "$arguments" in\n'
         f"  *--mode={wanted.mode}*) ;;\n"
+        f"{removed}"
         "  *--mode=*)\n"
         "    echo 'peerd runs in another mode here; first follow docs/platform/migration.md' >&2\n"
         "    exit 1 ;;\n"
         "esac\n"
-        'if [ -n "$arguments" ]; then\n'
-        f"{_network(wanted, tools)}{_trust_domain(wanted, planned, tools)}"
-        "fi\n"
-    )
+    ) + ("" if force else place)
+
+
+def _refuse(reason: str) -> str:
+    return f'{{\n    echo "{reason}" >&2\n    echo "{_ON_PURPOSE}" >&2\n    exit 1\n  }}\n'
 
 
 def _network(wanted: InstallFile, tools: Tools) -> str:
@@ -66,9 +76,10 @@ def _network(wanted: InstallFile, tools: Tools) -> str:
     return (
         f"  network=$({tools.kubectl} get namespace {wanted.namespace} \\\n"
         f"    --output 'jsonpath={{.metadata.labels.{label}}}') || exit 1\n"
-        f'  [ "$network" = {wanted.network} ] ||\n'
-        f'    echo "{WARNING}network: changes from ${{network:-(none)}} to {wanted.network}; calls skip'
-        ' waypoints until the ztunnels have restarted, and peers must link to this cluster again"\n'
+        f'  [ "$network" = {wanted.network} ] || '
+    ) + _refuse(
+        f"network: would change from ${{network:-(none)}} to {wanted.network}; calls would skip waypoints"
+        " until the ztunnels have restarted, and peers would have to link to this cluster again"
     )
 
 
@@ -87,9 +98,10 @@ def _trust_domain(wanted: InstallFile, planned: Iterable[Release], tools: Tools)
         "    *) domain=${mesh:+cluster.local} ;;\n"
         "  esac\n"
         f"  wanted={shlex.quote(str(domain))}\n"
-        '  [ "${domain:-$wanted}" = "$wanted" ] ||\n'
-        f'    echo "{WARNING}trustDomain: changes from $domain to $wanted; every workload gets another'
-        ' identity, so correct the principals in policies, and link the peers again"\n'
+        '  [ "${domain:-$wanted}" = "$wanted" ] || '
+    ) + _refuse(
+        "trustDomain: would change from $domain to $wanted; every workload would get another identity,"
+        " which the principals in policies and the links of peers do not name"
     )
 
 

@@ -14,7 +14,7 @@ from peerd.operate.check.istio_releases import LINES
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
 from peerd.operate.install.foreign import foreign_mesh
-from peerd.operate.install.guards import WARNING, running_arguments, same_cluster
+from peerd.operate.install.guards import running_arguments, same_cluster
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import releases, with_defaults
 from peerd.operate.install.script import NO_CA, chart
@@ -45,8 +45,9 @@ class Preflight:
         self.kubernetes: Version = ()
         self._tools = tools
 
-    def look(self) -> None:
-        self._run(self._inputs)
+    def look(self, *, force: bool = False) -> None:
+        """With *force*, the cluster may get another network or trust domain."""
+        self._run(lambda: self._inputs(force=force))
 
     def look_at(self, planned: tuple[Release, ...]) -> None:
         """Look only at what these releases need."""
@@ -107,14 +108,13 @@ class Preflight:
     def _may(self, what: str) -> bool:
         return not _error_of(f"{self._tools.kubectl} auth can-i {what}")
 
-    def _inputs(self) -> Iterator[str]:
+    def _inputs(self, *, force: bool) -> Iterator[str]:
         wanted, kubectl = self.wanted, self._tools.kubectl
         if refusals := foreign_mesh(wanted, self._tools):
             yield from refusals
             return
         planned = releases(wanted)
-        printed = run(same_cluster(wanted, planned, self._tools))
-        self.warnings += (line.removeprefix(WARNING) for line in printed.splitlines())
+        run(same_cluster(wanted, planned, self._tools, force=force))
         yield from self._moves(planned)
         if wanted.ca_address:
             yield from self._external_ca(planned)

@@ -21,14 +21,15 @@ NO_CA = (
 )
 
 
-def script(wanted: InstallFile, kubeconfig: str = "", context: str = "") -> str:
+def script(wanted: InstallFile, kubeconfig: str = "", context: str = "", *, force: bool = False) -> str:
     """Return a shell script that installs *wanted*.
 
     Raises InvalidInstallFileError. If *kubeconfig* or *context* is empty, the tools use their default.
     """
     tools = Tools(kubeconfig, context)
     header = headline(wanted), "Needs kubectl and helm. Run it again to upgrade."
-    guards = Shell(no_foreign_istio(wanted, tools)), Shell(same_cluster(wanted, releases(wanted), tools))
+    checks = no_foreign_istio(wanted, tools), same_cluster(wanted, releases(wanted), tools, force=force)
+    guards = [Shell(each) for each in checks]
     return shell.script(header, [Step("Look at what is installed", guards), *steps(wanted, tools)], tools)
 
 

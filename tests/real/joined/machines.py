@@ -60,6 +60,7 @@ def follow(team, machine, text):
     current = team.operator.folder / "current-context"
     current.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", "current-context": "east"}))
     exports = f"export PATH={machine.tools}:$PATH KUBECONFIG={current}:$KUBECONFIG"
+    text = text.replace("peerd machine remove", "peerd machine remove --yes")
     return team.run(f"{exports}; {adapted(text, machine)}")
 
 

@@ -158,7 +158,7 @@ def test_two_clusters_join_from_generated_files_alone(apart, tmp_path):
 
     def clean_up(role):
         cluster = both[NAMES.index(role)]
-        apart.run(f"peerd uninstall --kubeconfig $KUBECONFIG --context {role}")
+        apart.run(f"peerd uninstall --kubeconfig $KUBECONFIG --context {role} --yes")
         cluster.roll_out(istiod(cluster))
 
     with ExitStack() as undo:
@@ -252,6 +252,6 @@ def test_a_central_argo_cd_joins_two_clusters_and_removes_peerd(apart, tmp_path)
                 git.run(deletion)
                 git.push()
                 until(lambda: len(applications(north)) == 1, "the Applications are gone", 300, pause=3)
-                git.run(cleaning.replace("~/.kube/config", "$KUBECONFIG"))
+                git.run(cleaning.replace("~/.kube/config", "$KUBECONFIG --yes"))
         # Argo CD deletes in the foreground, so the gateway's Deployment stays until its Pods have drained.
         until(lambda: at_once(_of_peerd, apart.clusters) == before, "nothing of peerd is left", 90, pause=3)

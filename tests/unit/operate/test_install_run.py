@@ -148,27 +148,31 @@ def test_a_cluster_whose_name_cannot_be_read_is_left_alone(install):
 
 @pytest.mark.parametrize("mode", ["standalone", "addon"])
 @pytest.mark.parametrize(
-    ("network", "mesh", "warning"),
+    ("network", "mesh", "refusal"),
     [
         ("a", "rootNamespace: x\ntrustDomain: cluster.local\ntrustDomainAliases: []", ""),
         ("a", "rootNamespace: x", ""),
-        ("b", "", "network: changes from b to a;"),
-        ("a", "trustDomain: east.example\n", "trustDomain: changes from east.example to cluster.local;"),
+        ("b", "", "network: would change from b to a;"),
+        ("a", "trustDomain: east.example\n", "trustDomain: would change from east.example to cluster.local;"),
     ],
 )
-def test_an_upgrade_goes_on_and_warns_of_a_new_network_or_trust_domain(install, mode, network, mesh, warning):
-    running = f"--mode={mode} --cluster-id=east --cluster-id="
-    result, _ = install("--wait=0", f"--mode={mode}", ARGUMENTS=running, NETWORK=network, MESH=mesh)
-    assert (result.exit_code, result.stderr.count("changes from")) == (0, bool(warning))
-    assert warning in result.stderr
+def test_a_new_network_or_trust_domain_needs_force(install, mode, network, mesh, refusal):
+    running = {
+        "ARGUMENTS": f"--mode={mode} --cluster-id=east --cluster-id=",
+        "NETWORK": network,
+        "MESH": mesh,
+    }
+    result, told = install("--wait=0", f"--mode={mode}", **running)
+    assert (result.exit_code, "helm upgrade" in told) == ((1, False) if refusal else (0, True))
+    assert refusal in result.stderr
+    if refusal:
+        assert install("--wait=0", f"--mode={mode}", "--force", **running)[0].exit_code == 0
 
 
 @pytest.mark.parametrize(("current", "asks"), [("west", True), ("east", False)])
-def test_a_terminal_is_asked_if_another_context_has_the_name(install, tmp_path, monkeypatch, current, asks):
+def test_it_asks_if_another_context_has_the_name(install, tmp_path, current, asks):
     contexts = [{"name": name, "context": {}} for name in ("east", "west")]
     (tmp_path / "config").write_text(json.dumps({"contexts": contexts, "current-context": current}))
-    monkeypatch.setattr("peerd.cli.questions.has_terminal", lambda: True)
-    monkeypatch.setattr("click.confirm", lambda _: False)
     result, told = install("--wait=0")
     assert ("Install cluster east in context west" in result.stdout, " apply " not in told) == (asks, asks)
 

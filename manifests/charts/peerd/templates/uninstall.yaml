@@ -98,6 +98,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - uninstall
+            - --yes
             - --system-namespace={{ .Release.Namespace }}
             - --deployment={{ include "peerd.name" . }}
             {{- if .Values.uninstall.purge }}
