@@ -8,9 +8,9 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from pathlib import Path
 from typing import NamedTuple
 
+from peerd.files import read_token
 from peerd.gateway.dialled_port import NO_TUNNEL, clusters_request, read_answer
 from peerd.mirror.readers import is_ready_istiod
 from peerd.model import keys
@@ -123,7 +123,7 @@ class PortOverrideCheck:
 
     async def _fetch_clusters(self, pod: _IstiodPod) -> bytes:
         config = self._config
-        token = (await asyncio.to_thread(Path(config.istiod_token_file).read_text, "utf-8")).strip()
+        token = await asyncio.to_thread(read_token, config.istiod_token_file)
         service = "istiod" if pod.revision in {"", "default"} else f"istiod-{pod.revision}"
         channel = NamedChannel(
             join_address(pod.ip, XDS_PORT),

@@ -16,7 +16,7 @@ from peerd.cli.questions import yes_option
 from peerd.cli.rotate import ADD, REMOVE, SIGN, Rotation
 from peerd.cli.terminal import say
 from peerd.identity import ca_create, local_tokens, own_certificate, pem
-from peerd.identity.ca_bundle import CACERTS, TLS_SECRET, BundleError, anchored, load_bundle
+from peerd.identity.ca_bundle import CACERTS, TLS_SECRET, BundleError, anchored, load_bundle, read_ca_file
 from peerd.identity.ca_create import AlreadyThereError
 from peerd.model import forms
 from peerd.model.printable import printable
@@ -324,8 +324,8 @@ def token(*, account: str, issuer: Path, pod: str, pod_uid: str, ttl: int) -> No
 
 def _certificate_files(path: Path) -> dict[str, bytes]:
     if path.is_file():
-        return {str(path): path.read_bytes()}
+        return {str(path): read_ca_file(path)}
     files = [path / name for name in _CERTIFICATE_FILES if (path / name).exists()]
     if not files:
         raise BundleError(f"{path}: has none of the files {', '.join(_CERTIFICATE_FILES)}")
-    return {str(file): file.read_bytes() for file in files}
+    return {str(file): read_ca_file(file) for file in files}

@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from peerd.cli.parameters import ListText, UserPath
+from peerd.files import read_file
 from peerd.model import forms
 from peerd.model.config import SETTINGS, ServeConfig, Setting
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
@@ -99,7 +100,7 @@ def resolve(
 
 def _read_file(path: Path) -> dict[str, str]:
     try:
-        tree = read_settings(path.read_bytes())
+        tree = read_settings(read_file(path))
     except OSError as error:
         problem = f"cannot be read: {error.strerror}"
         raise ConfigError("--config", str(path), problem, "name a YAML file") from error

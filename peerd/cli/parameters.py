@@ -2,12 +2,15 @@
 
 import math
 from collections.abc import Callable
+from contextlib import nullcontext
+from io import BytesIO
 from ipaddress import ip_address
 from typing import Any
 
 import click
 
 from peerd.cli.terminal import fail
+from peerd.files import read_within
 from peerd.model import forms
 from peerd.model.units import parse_duration
 from peerd.transport.address import check_target, split_address
@@ -127,10 +130,17 @@ def choice(*words: str) -> click.Choice[str]:
 
 
 class InputFile(click.File):
-    """A file to read. Its path may begin with `~`."""
+    """A file or `-`, which is read at once, within the limit. Its path may begin with `~`."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        return super().convert(forms.with_home(value), param, ctx)
+        file = super().convert(forms.with_home(value), param, ctx)
+        try:
+            with nullcontext() if value == "-" else file:
+                content = BytesIO(read_within(file))
+        except OSError as error:
+            fail(f"{file.name}: cannot be read: {error.strerror}; check that this is the right file")
+        content.name = file.name
+        return content
 
 
 class UserPath(click.Path):

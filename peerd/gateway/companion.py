@@ -11,6 +11,7 @@ from random import Random
 
 import structlog
 
+from peerd.files import read_file
 from peerd.gateway import child
 from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_admin import AdminError, calls, drain, end
@@ -18,6 +19,7 @@ from peerd.gateway.envoy_bootstrap import bootstrap
 from peerd.gateway.envoy_overload import STOPPING_FILE
 from peerd.gateway.envoy_secrets import read_secret, surplus_roots, write, write_secrets
 from peerd.identity.certificate_client import Ask, CertificateError, Identity, read_identity, request
+from peerd.limits import CA_FILE_BYTES
 from peerd.model.clock import Clock
 from peerd.model.gateway_config import BOOTSTRAP_FILE, envoy_command
 from peerd.state.directory import StateLock
@@ -203,7 +205,7 @@ class Companion:
 
     def _mounted_roots(self) -> bytes:
         try:
-            return Path(self._settings.roots_file).read_bytes()
+            return read_file(self._settings.roots_file, CA_FILE_BYTES)
         except OSError:
             return b""
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from cryptography import x509
 
+from peerd.files import read_file
 from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_tls import (
     ALL_ROOTS_FILE,
@@ -20,6 +21,7 @@ from peerd.gateway.envoy_tls import (
 from peerd.identity import pem
 from peerd.identity.ca_create import replace
 from peerd.identity.certificate_client import CertificateError, Identity
+from peerd.limits import CA_FILE_BYTES
 from peerd.model.gateway_config import TRUST_FILE
 from peerd.transport.tls import extension
 
@@ -148,7 +150,7 @@ def merged(*texts: str) -> str:
 
 def _roots(path: str) -> str:
     try:
-        text = Path(path).read_text("ascii")
+        text = read_file(path, CA_FILE_BYTES).decode("ascii")
     except (OSError, ValueError) as error:
         raise CertificateError(f"roots {path} cannot be read: {error}; give a file of PEM roots") from error
     return _read(path, text)

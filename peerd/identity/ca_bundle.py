@@ -15,6 +15,7 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 
 from peerd import limits
+from peerd.files import read_file
 from peerd.identity import ca_checks, pem
 from peerd.identity.pem import CaKey, PemError
 from peerd.identity.x509_builder import Issuer
@@ -106,7 +107,7 @@ def read_files(directory: Path) -> dict[str, bytes]:
 
     Raises BundleError if the directory has no CA, or if a file is missing, unreadable or too large.
     """
-    files = {name: _read(directory / name) for name in present_files(directory)}
+    files = {name: read_ca_file(directory / name) for name in present_files(directory)}
     if not files:
         raise BundleError(
             f"{directory}: holds no CA; expected either Istio's files ({', '.join(CACERTS)}) or those of a"
@@ -206,17 +207,11 @@ def _first_block(content: bytes) -> bytes:
     return b"".join(content.partition(b"-----END")[0].split())
 
 
-def _read(path: Path) -> bytes:
-    limit = limits.CA_FILE_BYTES
+def read_ca_file(path: Path) -> bytes:
     try:
-        with path.open("rb") as file:
-            content = file.read(limit.value + 1)
+        return read_file(path, limits.CA_FILE_BYTES)
     except OSError as error:
         raise BundleError(f"{path}: cannot be read: {error.strerror}") from error
-    if len(content) > limit.value:
-        limits.hit(limit)
-        raise BundleError(f"{path}: is larger than {limit.value} bytes, too large for a CA file")
-    return content
 
 
 def _certificates(path: Path, content: bytes, *, may_be_empty: bool = False) -> tuple[x509.Certificate, ...]:

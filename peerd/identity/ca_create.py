@@ -9,10 +9,12 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
+from peerd.files import read_file
 from peerd.identity import pem, x509_builder
 from peerd.identity.ca_bundle import CACERTS, BundleError, present_files
 from peerd.identity.pem import CaKey, PemError
 from peerd.identity.x509_builder import Issuer
+from peerd.limits import CA_FILE_BYTES
 
 ROOT_DAYS = 3650
 CLUSTER_DAYS = 730
@@ -120,7 +122,7 @@ def read_key_file(path: Path, fix: str) -> CaKey:
 
 def _read(path: Path, fix: str) -> bytes:
     try:
-        return path.read_bytes()
+        return read_file(path, CA_FILE_BYTES)
     except OSError as error:
         raise BundleError(f"{path}: cannot be read: {error.strerror}; {fix}") from error
 

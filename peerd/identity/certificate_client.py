@@ -5,14 +5,15 @@ import os
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import Encoding
 
+from peerd.files import read_file, read_token
 from peerd.identity import pem, x509_builder
 from peerd.identity.certificate_messages import decode_certificate_response, encode_certificate_request
+from peerd.limits import CA_FILE_BYTES
 from peerd.model.clock import Clock
 from peerd.model.identity import CertificateRequest, SpiffeId
 from peerd.model.record import Record
@@ -133,13 +134,9 @@ def read_identity(chain: str, key: str, roots: str, applicant: Applicant) -> Ide
     )
 
 
-def _token(applicant: Applicant) -> str:
-    return Path(applicant.token_file).read_text("utf-8").strip()
-
-
 async def _call(applicant: Applicant, ask: Ask, message: bytes) -> bytes:
     try:
-        token = _token(applicant)
+        token = read_token(applicant.token_file)
         channel = ask(applicant)
     except (OSError, ValueError) as error:
         raise CertificateError(f"the token or the roots cannot be read: {error}") from error
@@ -170,4 +167,4 @@ def ask_over_grpc(applicant: Applicant) -> Channel:
         return NamedChannel(applicant.ca, roots_file=roots, server_name=name)
     from peerd.transport.grpcaio import GrpcChannel  # noqa: PLC0415 (16 MiB that only a proxy needs)
 
-    return GrpcChannel(applicant.ca, roots=Path(roots).read_bytes(), server_name=name)
+    return GrpcChannel(applicant.ca, roots=read_file(roots, CA_FILE_BYTES), server_name=name)

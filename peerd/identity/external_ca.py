@@ -3,12 +3,12 @@
 import asyncio
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from pathlib import Path
 from random import Random
 
 import structlog
 from cryptography import x509
 
+from peerd.files import read_file
 from peerd.identity import pem
 from peerd.identity.ca_bundle import issued
 from peerd.identity.certificate_client import (
@@ -19,6 +19,7 @@ from peerd.identity.certificate_client import (
     ask_over_grpc,
     request,
 )
+from peerd.limits import CA_FILE_BYTES
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
@@ -190,7 +191,7 @@ def _chain_of(identity: Identity, mounted: tuple[x509.Certificate, ...]) -> tupl
 
 def _read_roots(file: str) -> tuple[x509.Certificate, ...]:
     try:
-        roots = pem.read_certificates(Path(file).read_bytes())
+        roots = pem.read_certificates(read_file(file, CA_FILE_BYTES))
     except (OSError, pem.PemError) as error:
         raise CertificateError(f"the roots in {file} cannot be read: {error}") from error
     if not roots:

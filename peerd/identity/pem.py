@@ -1,7 +1,6 @@
 """Read certificates and keys as PEM. A truncated block is an error; it is never silently skipped."""
 
 import binascii
-import codecs
 import contextlib
 import re
 from collections.abc import Callable, Iterator
@@ -11,6 +10,8 @@ from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
+
+from peerd.files import text_of
 
 _Loaded = TypeVar("_Loaded")
 CaKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
@@ -94,10 +95,8 @@ def read_key(text: bytes) -> CaKey:
 
 
 def _plain(text: bytes) -> bytes:
-    """Convert *text* to ASCII if it is UTF-16, because some editors on Windows save PEM files that way."""
-    if text.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return text.decode("utf-16", errors="replace").encode("ascii", errors="replace")
-    return text
+    """Convert *text* to ASCII, because some editors on Windows save PEM files as UTF-16."""
+    return text_of(text, "replace").encode("ascii", "replace")
 
 
 def _blocks(text: bytes, label: bytes) -> Iterator[tuple[bytes, bytes]]:

@@ -10,8 +10,10 @@ from typing import Annotated, Any, Protocol
 import msgspec
 
 from peerd import limits
+from peerd.files import read_file
 from peerd.identity import jwt
 from peerd.identity.jwt import JwtError, Keys
+from peerd.limits import CA_FILE_BYTES
 from peerd.model.clock import Clock
 from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.record import Record
@@ -135,7 +137,7 @@ class JwksVerifier:
             state = (status.st_mtime_ns, status.st_size)
             if state == self._state:
                 return
-            self._keys = jwt.read_jwks(self._path.read_bytes())
+            self._keys = jwt.read_jwks(read_file(self._path, CA_FILE_BYTES))
             self._good.clear()
         except OSError as error:
             self.problem = f"{self._path}: cannot be read: {error.strerror}"

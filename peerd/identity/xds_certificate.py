@@ -10,9 +10,11 @@ from pathlib import Path
 
 from cryptography import x509
 
+from peerd.files import read_file
 from peerd.identity import pem
 from peerd.identity.ca_bundle import TLS_SECRET, anchored
 from peerd.identity.ca_checks import ends_soon
+from peerd.limits import CA_FILE_BYTES
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
@@ -89,9 +91,9 @@ def _read(directory: Path) -> tuple[tuple[x509.Certificate, ...], TlsMaterial]:
     """Read the chain and the key. Raises PemError, which names the file."""
     name = _CHAIN
     try:
-        chain = pem.read_certificates((directory / name).read_bytes())
+        chain = pem.read_certificates(read_file(directory / name, CA_FILE_BYTES))
         name = _KEY
-        key = pem.read_key((directory / name).read_bytes())
+        key = pem.read_key(read_file(directory / name, CA_FILE_BYTES))
     except OSError as error:
         raise pem.PemError(f"{name}: {error.strerror}") from error
     except pem.PemError as error:

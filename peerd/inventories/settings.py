@@ -7,6 +7,7 @@ from typing import Annotated
 
 import msgspec
 
+from peerd.files import read_file
 from peerd.model import forms
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.forms import ConfigError, Form
@@ -74,7 +75,7 @@ def place_of(name: str) -> str:
 def read_inventories(path: Path, system_namespace: str) -> dict[str, InventorySettings]:
     """Return the inventories by name. Raises ConfigError."""
     try:
-        tree = read_settings(path.read_bytes())
+        tree = read_settings(read_file(path))
     except OSError as error:
         raise ConfigError(
             _FLAG, str(path), f"cannot be read: {error.strerror}", "name a YAML file"

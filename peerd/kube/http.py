@@ -7,7 +7,6 @@ import socket
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
-from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -15,6 +14,7 @@ import aiohttp
 from aiohttp.connector import Connection
 
 from peerd import __version__
+from peerd.files import read_file
 from peerd.kube.access import Access, from_kubeconfig, from_service_account
 from peerd.kube.base import FORBIDDEN, UNAUTHORIZED, ApiError, ApiUnreachableError, Response
 from peerd.kube.kubeconfig import CredentialsError, choose_proxy, impersonation, read_kubeconfig
@@ -205,7 +205,7 @@ def _session_inputs(access: Access) -> tuple[object, ...]:
         access.host,
         access.verify_ssl,
         access.tls_server_name,
-        *(Path(file).read_bytes() if file else b"" for file in files),
+        *(read_file(file) if file else b"" for file in files),
     )
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
+from peerd.files import read_file
 from peerd.model.documents import UnreadableFileError, read_settings
 from peerd.model.record import Record
 
@@ -60,7 +61,7 @@ def read_kubeconfig(files: str) -> Kubeconfig:
     merged: dict[str, dict[str, Fields]] = {"context": {}, "cluster": {}, "user": {}}
     for path in [each for each in paths if each.exists()] or paths:
         try:
-            tree = read_settings(path.read_bytes(), strict=False) or {}
+            tree = read_settings(read_file(path), strict=False) or {}
             current = current or str(tree.get("current-context") or "")
             for kind, known in merged.items():
                 merged[kind] = _entries(tree, kind, path.absolute().parent) | known

@@ -5,8 +5,8 @@ import base64
 import json
 import os
 import subprocess
-from pathlib import Path
 
+from peerd.files import read_file
 from peerd.kube.kubeconfig import Fields
 
 _GROUP = "client.authentication.k8s.io"
@@ -56,7 +56,7 @@ async def log_in(plugin: Fields, cluster: Fields) -> Fields:
 def _describe(cluster: Fields) -> Fields:
     described = {key: cluster[key] for key in (*_FOR_PLUGIN, "certificate-authority-data") if key in cluster}
     if "certificate-authority" in cluster:
-        roots = Path(cluster["certificate-authority"]).read_bytes()
+        roots = read_file(cluster["certificate-authority"])
         described.setdefault("certificate-authority-data", base64.b64encode(roots).decode())
     extensions = {each["name"]: each.get("extension") for each in cluster.get("extensions", ())}
     return {**described, "config": extensions.get(f"{_GROUP}/exec")}

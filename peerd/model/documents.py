@@ -4,16 +4,14 @@ An input file may use any Unicode encoding, hold several documents, and have fie
 YAML is written in a form that kubectl and helm cannot misread.
 """
 
-import codecs
-import contextlib
 import json
 import re
 from collections.abc import Iterable
 from typing import Any
 
-import msgspec
 import yaml
 
+from peerd.files import text_of
 from peerd.model.json_depth import is_too_deep
 from peerd.model.yaml_values import DuplicateField, UnreadableFileError, documents_of, too_deep
 
@@ -29,14 +27,11 @@ def read_json(raw: bytes) -> list[Any]:
         UnreadableFileError: the file is not JSON, or is nested too deeply. The message gives the position of
             a syntax error.
     """
-    if is_too_deep(_decode(raw, "JSON").encode() if raw.startswith(_ALL_MARKS) or b"\0" in raw else raw):
+    text = _text(raw, "JSON")
+    if is_too_deep(text.encode()):
         raise UnreadableFileError(too_deep())
-    with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError):
-        value = msgspec.json.decode(raw)
-        if _has_all_fields(value, raw):
-            return [value]
     # Half a surrogate pair cannot be encoded again, for example in a debug page. Kubernetes replaces it too.
-    text = _ESCAPE.sub(lambda match: r"\ufffd" if match[1] else match[0], _decode(raw, "JSON"))
+    text = _ESCAPE.sub(lambda match: r"\ufffd" if match[1] else match[0], text)
     values: list[Any] = []
     position = _BLANK.match(text).end()  # type: ignore[union-attr]  # it matches anything
     try:
@@ -59,9 +54,8 @@ def read_yaml(raw: bytes, *, strict: bool = True) -> list[Any]:
         UnreadableFileError: the file is not YAML, is nested too deeply, or its aliases expand too far. The
             message gives the position of the error.
     """
-    if raw.startswith(_ALL_MARKS) or b"\0" in raw or codecs.BOM_UTF8 in raw:
-        # Concatenated files have byte order marks in the middle.
-        raw = _decode(raw, "YAML").replace("\n\ufeff", "\n").encode()
+    # Concatenated files have byte order marks in the middle.
+    raw = _text(raw, "YAML").replace("\n\ufeff", "\n").encode()
     try:
         return documents_of(raw, strict=strict)
     except yaml.MarkedYAMLError as error:
@@ -71,10 +65,10 @@ def read_yaml(raw: bytes, *, strict: bool = True) -> list[Any]:
             reason = f"line {mark.line + 1}, column {mark.column + 1}: {reason}{_hint(raw, mark.line)}"
         raise UnreadableFileError(f"is not valid YAML: {reason}") from error
     except (yaml.YAMLError, ValueError) as error:
-        text = _decode(raw, "YAML")  # if the encoding is the cause, this call raises a clearer error
         reason = (str(error).splitlines() or [type(error).__name__])[0]
         if isinstance(error, yaml.reader.ReaderError):
-            reason = f"line {text.count(chr(10), 0, error.position) + 1}: {reason}"
+            line = raw.count(b"\n", 0, error.position) + 1
+            reason = f"line {line}: {reason}"
         raise UnreadableFileError(f"is not valid YAML: {reason}") from error
 
 
@@ -117,7 +111,7 @@ _HINTS = (
 
 def _hint(raw: bytes, line: int) -> str:
     """Return a hint if *line* or the line before it has a common hidden mistake. Otherwise return ''."""
-    lines = raw.decode(errors="replace").splitlines()
+    lines = raw.decode().splitlines()
     for number in (line, line - 1):
         for pattern, hint in _HINTS:
             if 0 <= number < len(lines) and pattern.match(lines[number]):
@@ -125,42 +119,19 @@ def _hint(raw: bytes, line: int) -> str:
     return ""
 
 
-_ENCODINGS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),  # must come first, because BOM_UTF32_LE begins with BOM_UTF16_LE
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-    (codecs.BOM_UTF8, "utf-8-sig"),
-)
-_ALL_MARKS = tuple(mark for mark, _ in _ENCODINGS)
-
-
-def _decode(raw: bytes, language: str) -> str:
-    encoding = next((encoding for mark, encoding in _ENCODINGS if raw.startswith(mark)), "")
-    if not encoding and b"\0" in raw:
-        line = raw.count(b"\n", 0, raw.index(b"\0")) + 1
-        raise UnreadableFileError(
-            f"is not valid {language}: line {line} has a zero byte, as in UTF-16 without a byte-order mark;"
-            " save it as UTF-8"
-        )
+def _text(raw: bytes, language: str) -> str:
     try:
-        return raw.decode(encoding or "utf-8")
+        return text_of(raw)
     except UnicodeDecodeError as error:
-        line = raw.count(b"\n", 0, error.start) + 1
+        line = error.object.count(b"\n", 0, error.start) + 1
         raise UnreadableFileError(
-            f"is not valid {language}: line {line} is not UTF-8 text (byte 0x{raw[error.start]:02x});"
-            " save it as UTF-8"
+            f"is not valid {language}: line {line} is not {error.encoding.upper()} text"
+            f" (byte 0x{error.object[error.start]:02x}); save it as UTF-8"
         ) from error
 
 
-_SPACED_COLON = re.compile(rb'"\s+:')
 _ESCAPE = re.compile(r"\\\\|\\u[dD][89abAB]\w\w\\u[dD][c-fC-F]\w\w|(\\u[dD][89a-fA-F][0-9a-fA-F]{2})")
 _BLANK = re.compile(r"[ \t\r\n\ufeff]*")
-
-
-def _has_all_fields(value: Any, raw: bytes) -> bool:
-    """Whether *value* certainly has all fields of *raw*. If a field is written twice, msgspec drops one."""
-    return msgspec.json.encode(value).count(b'":') == raw.count(b'":') and _SPACED_COLON.search(raw) is None
 
 
 def _mapping(pairs: list[tuple[str, Any]]) -> dict[Any, Any]:

@@ -1,6 +1,6 @@
 """Builds values from the events of libyaml's parser, as Kubernetes reads them, within limits (D7).
 
-PyYAML's own loader recurses in C, so deep nesting ends the process. It also expands merge keys without end.
+PyYAML's own loader has no limit on aliases, and silently drops the first of two equal keys.
 Here each level and each alias is checked before it is used. Times stay text, `12:30` is not a base-60 number,
 and the earlier value of a field that is written twice is kept for a warning.
 """
@@ -36,8 +36,7 @@ def documents_of(raw: bytes, *, strict: bool) -> list[Any]:
 
     Raises UnreadableFileError if a limit is reached, and yaml.YAMLError if *raw* is not YAML.
     """
-    # On a Python without a wheel of PyYAML, pip may build that without libyaml. Its own parser is slower.
-    parser = yaml.CSafeLoader(raw) if yaml.__with_libyaml__ else yaml.SafeLoader(raw)
+    parser = yaml.CSafeLoader(raw)
     try:
         return _Builder(parser, len(raw), strict=strict).documents()
     finally:
@@ -70,7 +69,7 @@ _TEXT_PER_VALUE = 16  # this many characters count as one more value
 
 
 class _Builder:
-    def __init__(self, parser: "yaml.CSafeLoader | yaml.SafeLoader", size: int, *, strict: bool) -> None:
+    def __init__(self, parser: yaml.CSafeLoader, size: int, *, strict: bool) -> None:
         self._parser = parser
         self._next: Any = parser.get_event
         self._strict = strict

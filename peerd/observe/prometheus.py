@@ -6,12 +6,12 @@ continues in the background.
 
 import asyncio
 import ssl
-from pathlib import Path
 from urllib.parse import urlsplit
 
 import aiohttp
 
 from peerd import __version__
+from peerd.files import read_token
 from peerd.limits import PROMETHEUS_BYTES, PROMETHEUS_SECONDS, hit
 from peerd.model.clock import Clock
 from peerd.model.printable import printable
@@ -74,8 +74,8 @@ class Prometheus:
     async def _ask(self) -> bytes:
         headers = {"Accept": "application/json", "User-Agent": f"peerd/{__version__}"}
         if self._token_file:
-            token = await asyncio.to_thread(Path(self._token_file).read_text)
-            headers["Authorization"] = f"Bearer {token.strip()}"
+            token = await asyncio.to_thread(read_token, self._token_file)
+            headers["Authorization"] = f"Bearer {token}"
         trust = await asyncio.to_thread(_trust, self._ca_file)
         async with (
             aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=PROMETHEUS_SECONDS.value)) as session,

@@ -12,6 +12,7 @@ import zlib
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from pathlib import Path
 
+from peerd.files import FileTooLargeError
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
@@ -29,7 +30,7 @@ from peerd.sources.files import (
     find_truncation,
     list_files,
 )
-from peerd.sources.malformed import file_may_restrict
+from peerd.sources.malformed import file_may_restrict, may_begin_manifests
 from peerd.sources.manifests import FileKey, Manifest, UnknownKind, labels_of, parse, with_last_good_objects
 
 SETTLE_SECONDS = 0.2
@@ -42,6 +43,7 @@ _REPORT_WRITER_SECONDS = 5.0
 SCAN_SECONDS = 0.1
 _MAX_SCAN_SECONDS = 0.5
 """The longest pause between scans. The pause grows when scanning would take more than 1 % of a core."""
+_BEGINNING_BYTES = 1 << 20  # of a file that is too large
 _THREAD_BYTES = 64 * 1024
 """Files of this size or more are parsed in a thread, so that streams and heartbeats continue."""
 
@@ -224,7 +226,12 @@ class DirectorySource:
         self, path: str, file: _File, fingerprint: Fingerprint, *, patient: bool
     ) -> tuple[Manifest | Diagnostic, bytes]:
         """Return the file's manifest and its compressed content, or why the content cannot be used."""
-        raw = self._reader.read(path, patient=patient)
+        try:
+            raw = self._reader.read(path, patient=patient)
+        except FileTooLargeError as error:
+            with Path(path).open("rb") as large:
+                blocks = may_begin_manifests(large.read(_BEGINNING_BYTES))
+            return _unreadable(path, file, f"is not read: {error}; split it", blocks_start=blocks), b""
         if reason := find_truncation(raw, zlib.decompress(file.content) if file.content else b""):
             return _unreadable(path, file, reason), b""
         try:

@@ -8,6 +8,7 @@ import signal
 from collections.abc import Mapping
 from pathlib import Path
 
+from peerd.files import read_within, text_of
 from peerd.model.record import Record
 
 SUFFIXES = (".yaml", ".yml", ".json")
@@ -94,7 +95,7 @@ class Reader:
         with open(path, "rb") as file:  # noqa: PTH123 (a hot path)
             if patient and self._is_in_use(file.fileno()):
                 raise FileInUseError
-            raw = file.read()
+            raw = read_within(file)
             if self._is_in_use(file.fileno()) and patient:  # a program opened it meanwhile
                 raise FileInUseError
             return raw
@@ -125,7 +126,9 @@ def find_truncation(raw: bytes, previous: bytes) -> str | None:
         return None
     if not raw.strip():
         return "is empty; delete the file to remove its objects"
-    ends_with_line = raw.endswith(b"\n") or previous[len(raw) : len(raw) + 1] in {b"\n", b"\r"}
-    if len(raw) < len(previous) and not ends_with_line and previous.startswith(raw):
+    if len(raw) >= len(previous) or not previous.startswith(raw):
+        return None
+    kept = text_of(raw, "replace")
+    if not kept.endswith("\n") and not text_of(previous, "replace").startswith(("\n", "\r"), len(kept)):
         return "ends in the middle of a line, as if it were not written completely; end it with a newline"
     return None

@@ -53,6 +53,11 @@ def file_may_restrict(raw: bytes) -> bool:
     return is_cut_off or _RESTRICTS.search(text) is not None
 
 
+def may_begin_manifests(beginning: bytes) -> bool:
+    """Whether a file that is too large to read may have policies. A log or a dump has none."""
+    return b"apiVersion" in beginning.replace(b"\0", b"") or file_may_restrict(beginning)
+
+
 def name_in(tree: Tree) -> str:
     metadata = tree.get("metadata")
     name = metadata.get("name") if isinstance(metadata, dict) else None

@@ -7,9 +7,8 @@ from typing import Any
 
 import msgspec
 
-from peerd import limits
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.documents import UnreadableFileError, read_json, read_yaml
+from peerd.model.documents import read_json, read_yaml
 from peerd.model.kube.kinds import KINDS_BY_NAME, Kind, kind_of
 from peerd.model.kube.meta import KubeObject, ObjectKey, ObjectMeta
 from peerd.model.printable import some
@@ -63,11 +62,6 @@ def parse(path: str, raw: bytes, modified: float, created: Mapping[FileKey, str]
     An object without a creation time gets *modified*, the file's time in seconds since 1970. *created* has
     the creation times from the last parse, so that an edit does not make an object younger.
     """
-    if len(raw) > limits.SOURCE_FILE_BYTES.value:
-        limits.hit(limits.SOURCE_FILE_BYTES)
-        raise UnreadableFileError(
-            f"has {len(raw)} bytes, more than the {limits.SOURCE_FILE_BYTES.value} that are read; split it"
-        )
     documents = read_json(raw) if path.lower().endswith(".json") else read_yaml(raw)
     manifest = collect(path, documents, modified, created)
     if raw.strip():

@@ -11,6 +11,7 @@ import uuid
 from collections.abc import Callable
 from pathlib import Path
 
+from peerd.files import read_file
 from peerd.state.journal import DISK, StateError, failed
 
 
@@ -47,7 +48,7 @@ def _stored_uuid(path: Path, make: Callable[[], uuid.UUID]) -> str:
     try:
         if not path.exists():
             _create(path, make())
-        text = path.read_text("ascii", "replace").strip()
+        text = read_file(path).decode("ascii", "replace").strip()
     except OSError as error:
         raise failed(path, "cannot be used", error, "make it readable and writable") from error
     try:

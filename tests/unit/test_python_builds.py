@@ -1,4 +1,4 @@
-"""peerd starts on a build of Python that lacks all optional constants and functions, and libyaml.
+"""peerd starts on a build of Python that lacks all optional constants and functions.
 
 conda-forge builds Python with old headers, so it lacks some that today's Linux has.
 """
@@ -36,7 +36,6 @@ for module, pattern in OPTIONAL.items():
         if name in getattr(module, "__all__", ()):
             module.__all__.remove(name)
 os.process_cpu_count = os.cpu_count  # as `os` defines it without sched_getaffinity
-sys.modules["yaml._yaml"] = None  # PyYAML without libyaml
 
 import peerd
 

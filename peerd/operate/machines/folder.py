@@ -4,6 +4,7 @@ import json
 from collections.abc import Mapping
 from pathlib import Path
 
+from peerd.files import read_file, text_of
 from peerd.identity.machines import TOKEN_SECONDS
 from peerd.model.record import Record
 from peerd.operate.machines import renewal
@@ -70,7 +71,7 @@ def write_folder(folder: Path, files: Mapping[str, str]) -> None:
 def read_owner(folder: Path) -> str:
     """Return `NAMESPACE/NAME` of the machine that *folder* belongs to, or "" if there is none."""
     try:
-        lines = (folder / "ztunnel.env").read_text("utf-8", "replace").splitlines()
+        lines = text_of(read_file(folder / "ztunnel.env"), "replace").splitlines()
     except OSError:
         return ""
     settings = dict(line.split("=", 1) for line in lines if "=" in line)

@@ -15,7 +15,7 @@ spec:
 """
 MALFORMED = {
     "a tab": POLICY + "\tstray: tab\n",
-    "UTF-16 without a mark": POLICY.encode("utf-16-le").decode(),
+    "half in UTF-16": "---\n" + POLICY.encode("utf-16-le").decode(),
     "empty": "\n",
     "zeros": "\0" * 100,
     "cut in the first word": POLICY[:6],

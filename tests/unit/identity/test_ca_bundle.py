@@ -123,7 +123,10 @@ def start_of(name):
         ),
         ({"ca-key.pem": ENCRYPTED}, "ca-key.pem: holds an encrypted key"),
         ({"ca-key.pem": ED25519}, "ca-key.pem: holds a key that is neither EC"),
-        ({"root-cert.pem": b"x" * (limits.CA_FILE_BYTES.value + 1)}, "root-cert.pem: is larger than"),
+        (
+            {"root-cert.pem": b"x" * (limits.CA_FILE_BYTES.value + 1)},
+            "root-cert.pem: cannot be read: it is larger",
+        ),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )

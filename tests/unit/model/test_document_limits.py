@@ -30,7 +30,7 @@ NESTED = {
 def test_deep_nesting_is_refused(read, nested):
     assert read(nested(LEVELS))
     for levels in (LEVELS + 1, 100_000):
-        with pytest.raises(UnreadableFileError, match=f"more than {LEVELS} levels of maps and lists"):
+        with pytest.raises(UnreadableFileError, match=f"more than {LEVELS} levels|maximum nesting depth"):
             read(nested(levels))
 
 

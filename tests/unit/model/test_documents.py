@@ -20,26 +20,22 @@ READERS = [(read_yaml, YAML), (read_json, JSON), (read_yaml, JSON)]
         (b"", "utf-8"),
         (codecs.BOM_UTF8, "utf-8"),
         (codecs.BOM_UTF16_LE, "utf-16-le"),
+        (b"", "utf-16-le"),
         (codecs.BOM_UTF16_BE, "utf-16-be"),
         (codecs.BOM_UTF32_LE, "utf-32-le"),
         (codecs.BOM_UTF32_BE, "utf-32-be"),
     ],
 )
-def test_all_unicode_encodings_with_a_byte_order_mark_are_read(reader, text, end, mark, encoding):
+def test_all_unicode_encodings_are_read(reader, text, end, mark, encoding):
     assert reader(mark + text.replace("\n", end).encode(encoding)) == [TREE]
 
 
 @pytest.mark.parametrize(("reader", "text"), READERS)
-@pytest.mark.parametrize(
-    ("encoding", "message"),
-    [
-        ("latin-1", r"line 2 is not UTF-8 text \(byte 0xe9\); save it as UTF-8"),
-        ("utf-16-le", "save it as UTF-8"),
-    ],
-)
-def test_other_encodings_are_refused_with_a_fix(reader, text, encoding, message):
-    with pytest.raises(UnreadableFileError, match=message):
-        reader(("\n" + text).encode(encoding))
+def test_other_encodings_are_refused_with_a_fix(reader, text):
+    with pytest.raises(
+        UnreadableFileError, match=r"line 2 is not UTF-8 text \(byte 0xe9\); save it as UTF-8"
+    ):
+        reader(("\n" + text).encode("latin-1"))
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from peerd.model.diagnostic import Level
 from peerd.model.kube.istio import PolicyRule
 from peerd.sources.base import SourceError
 from peerd.sources.directory import DirectorySource
+from peerd.sources.files import find_truncation
 from tests.support.reported import Reported
 from tests.unit.sources.directories import directory, namespaces, running
 
@@ -319,3 +320,27 @@ async def test_a_faulty_policy_keeps_its_last_good_state_or_denies_more(director
         assert sink.objects["AuthorizationPolicy/n/old"] == good
         assert sink.objects["AuthorizationPolicy/n/new"].spec == good.spec
         assert "spec.rules[0].form" in [each.field for each in sink.reported]
+
+
+@pytest.mark.parametrize(
+    ("beginning", "blocks_start"), [('{"status": 200}\n', False), (namespaces(b="a"), True)]
+)
+async def test_a_file_above_the_limit_harms_nothing_unless_it_may_have_policies(
+    directory, beginning, blocks_start
+):
+    directory.write("a.yaml", one="a")
+    with (directory.root / "large.json").open("w") as file:
+        file.write(beginning)
+        file.truncate(800 << 20)
+    async with running(directory) as sink:
+        await sink.is_synced.wait()
+        assert list(sink.objects) == ["Namespace/one"]
+        assert [(each.code, each.blocks_start) for each in sink.reported] == [
+            ("FileUnreadable", blocks_start)
+        ]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_a_file_that_loses_whole_lines_is_not_taken_for_cut_off(encoding):
+    before, whole, cut = (text.encode(encoding) for text in ("a: 1\r\nb: 2\r\n", "a: 1\r\n", "a: 1\r\nb"))
+    assert (find_truncation(whole, before), bool(find_truncation(cut, before))) == (None, True)

@@ -143,15 +143,6 @@ def test_invalid_yaml_and_json_are_refused(path, raw, message):
         parse(path, raw, 0.0)
 
 
-def test_a_file_above_the_size_limit_is_refused(monkeypatch):
-    small = limits.SOURCE_FILE_BYTES._replace(value=10)
-    monkeypatch.setattr(limits, "SOURCE_FILE_BYTES", small)
-    before = limits.hits(small)
-    with pytest.raises(UnreadableFileError, match="more than the 10 that are read; split it"):
-        parse("m.yaml", b"#" * 11, 0.0)
-    assert limits.hits(small) == before + 1
-
-
 @pytest.mark.parametrize(
     "text",
     [
