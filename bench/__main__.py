@@ -9,8 +9,6 @@ import sys
 from pathlib import Path
 
 _HELPERS = {"__init__", "__main__", "figures"}
-_SUCCESSORS = {"large-peer": "hostile", "remote-secrets": "addon", "shared-names": "peering"}
-"""The names of deleted benchmarks. Each runs the benchmark that now covers its subject."""
 
 
 def names() -> dict[str, str]:
@@ -32,11 +30,6 @@ def run(arguments: list[str]) -> int:
         for name, line in benchmarks.items():
             print(f"{name:<{width}}  {line}")
         return 0
-    if successor := _SUCCESSORS.get(arguments[0]):
-        print(
-            f"The benchmark {successor!r} has replaced {arguments[0]!r}, and runs instead.", file=sys.stderr
-        )
-        arguments = [successor, *arguments[1:]]
     if len(arguments) != 1 or arguments[0] not in benchmarks:
         known = ", ".join(benchmarks)
         print(f"The benchmark {' '.join(arguments)!r} does not exist. Choose from: {known}", file=sys.stderr)

@@ -4,7 +4,6 @@ The site has the repository's layout, so relative links work in both. Links to s
 REPOSITORY_URL, such as https://example.com/peerd/blob/main. Without that variable, they become text.
 """
 
-import json
 import os
 import re
 import shutil
@@ -28,7 +27,7 @@ _FILES = (*_PAGES, "docs/images/*", "docs/site.css")
 _LINK = re.compile(r'\[([^][]+)\]\((?!https?:)([^)#\s]+)(?: "(\w+)")?\)')
 _DEFINITION = re.compile(r"^\[(\w+)\]: (.+)$", re.MULTILINE)
 _REDIRECT = """<!doctype html><title>peerd</title>
-<script>location.replace({anchors}[location.hash] || "{page}" + location.hash)</script>
+<script>location.replace("{page}" + location.hash)</script>
 <a href="{page}">Continue to the page</a>
 """
 
@@ -36,28 +35,23 @@ _REDIRECT = """<!doctype html><title>peerd</title>
 def build(site: Path) -> int:
     """Write the site into the new folder *site*. Return the generator's exit code."""
     files = {path.relative_to(_ROOT) for pattern in _FILES for path in _ROOT.glob(pattern)}
-    moved = {Path("docs", page): targets for page, targets in _read("moved.yaml").items()}
     with TemporaryDirectory() as folder:
         for file in files:
             copy = Path(folder, "pages", file)
             copy.parent.mkdir(parents=True, exist_ok=True)
             if file.suffix == ".md":
-                head = "---\nsearch: {exclude: true}\n---\n" if file in moved else ""
-                copy.write_text(head + _with_source_links(file, files), "utf-8")
+                copy.write_text(_with_source_links(file, files), "utf-8")
             else:
                 shutil.copy(_ROOT / file, copy)
-        Path(folder, "mkdocs.yml").write_text(yaml.safe_dump({**_read("site.yaml"), "nav": _navigation()}))
+        settings = yaml.safe_load((_ROOT / "docs/site.yaml").read_text("utf-8"))
+        Path(folder, "mkdocs.yml").write_text(yaml.safe_dump({**settings, "nav": _navigation()}))
         if code := subprocess.call([sys.executable, "-m", "zensical", "build", "--strict"], cwd=folder):
             return code
         shutil.copytree(Path(folder, "site"), site)
     for file in files:
         if file.suffix == ".md" and file.name != "README.md":
-            _write_redirect(site / file, moved.get(file, []))
+            _write_redirect(site / file)
     return 0
-
-
-def _read(name: str) -> dict[str, list[str]]:
-    return yaml.safe_load((_ROOT / "docs" / name).read_text("utf-8"))
 
 
 def _with_source_links(page: Path, files: set[Path]) -> str:
@@ -87,14 +81,10 @@ def _navigation() -> list[object]:
     return navigation
 
 
-def _write_redirect(address: Path, targets: list[str]) -> None:
+def _write_redirect(address: Path) -> None:
     """Serve a page under its path in the repository too, because alerts and messages print that."""
-    urls = [f"../{target.replace('.md', '/')}" for target in targets]
-    anchors = {url[url.index("#") :]: url for url in urls if "#" in url}
-    pages = [url for url in urls if "#" not in url]
-    page = pages[0] if len(pages) == 1 else f"../{address.stem}/"
     address.mkdir()
-    (address / "index.html").write_text(_REDIRECT.format(anchors=json.dumps(anchors), page=page))
+    (address / "index.html").write_text(_REDIRECT.format(page=f"../{address.stem}/"))
 
 
 if __name__ == "__main__":

@@ -10,7 +10,6 @@ from pathlib import Path
 from string import Formatter
 
 import click
-import yaml
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 from peerd import limits
@@ -138,16 +137,9 @@ object and the field, fills in the ‹placeholders›, and often has the exact c
 - **error:** calls fail, or peerd ignores the object or a part of it. `check` fails.
 - **warning:** the effect is probably not what was meant.
 
-<a id="unlisted"></a>A problem from an older peerd or from a plug-in may have the code `Unlisted`.
+<a id="unlisted"></a>A problem from a plug-in may have the code `Unlisted`.
 
 {areas}
-"""
-
-_MOVED_PAGE = """# This page has moved
-
-<!-- Generated from moved.yaml. -->
-
-{links}
 """
 
 
@@ -163,17 +155,7 @@ def pages() -> dict[str, str]:
         "reference/all-limits.md": _ALL_LIMITS_PAGE.format(
             of_peerd=_list(sorted(limits.LIMITS)), of_gateways=_list(sorted(limits.GATEWAY_LIMITS))
         ),
-        **{
-            page: _MOVED_PAGE.format(links="\n".join(map(_new_address, targets)))
-            for page, targets in yaml.safe_load((_HERE / "moved.yaml").read_text("utf-8")).items()
-        },
     }
-
-
-def _new_address(target: str) -> str:
-    anchor = target.partition("#")[2]
-    mark = f'<a id="{anchor}"></a>' if anchor else ""
-    return f"- {mark}[{target}]({target})"
 
 
 def _option_rows() -> Iterable[dict[str, str]]:

@@ -2,8 +2,6 @@
 
 import json
 import math
-import sys
-from types import SimpleNamespace
 
 import pytest
 
@@ -72,13 +70,3 @@ def test_the_runner_lists_every_benchmark_and_knows_no_other(capsys):
     assert "peering  " in capsys.readouterr().out
     assert runner.run(["nonsense"]) == 2
     assert "'nonsense' does not exist. Choose from: addon, all-at-once, " in capsys.readouterr().err
-
-
-@pytest.mark.parametrize(
-    ("name", "successor"),
-    [("large-peer", "hostile"), ("remote-secrets", "addon"), ("shared-names", "peering")],
-)
-def test_the_name_of_a_deleted_benchmark_runs_its_successor(capsys, monkeypatch, name, successor):
-    monkeypatch.setitem(sys.modules, f"bench.{successor}", SimpleNamespace(main=lambda: 7))
-    assert runner.run([name]) == 7
-    assert f"{successor!r} has replaced {name!r}" in capsys.readouterr().err

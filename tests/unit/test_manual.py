@@ -51,7 +51,6 @@ def test_the_index_lists_every_page():
 def test_source_and_charts_name_present_pages_and_headings():
     for file in (*ROOT.glob("peerd/**/*.py"), *ROOT.glob("manifests/charts/**/*.*")):
         for page, anchor in re.findall(r"\bdocs/([\w/-]+\.md)#?([\w-]*)", file.read_text("utf-8")):
-            assert "/" in page, f"{file}: {page} has moved"
             assert anchor in {"", *anchors(ROOT / "docs" / page)}, f"{file}: {page}#{anchor}"
 
 

@@ -4,10 +4,6 @@ A caller's waypoint can apply its own in place of the owner's (past_waypoints.py
 they differ only in how they share out or deliver requests (peerd/model/route_outline.py).
 """
 
-from collections.abc import Callable, Iterable
-
-from msgspec.structs import replace
-
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.incremental.engine import Context
@@ -43,17 +39,6 @@ class WaypointRules:
             for host, rule in self._groups[1]
             if rule.is_sticky and traffic.requests(ctx, scoped.info, host, only_owners=False).are_sticky
         }
-
-    def outline_for(self, peers: Callable[[], Iterable[Protection]]) -> RouteOutline:
-        """Return the outline to announce. It hides settings without effect from *peers* that run peerd 0.9.
-
-        Such a peer would count them as a difference. But one that has them too needs to see them.
-        """
-        own = self.outline
-        if not own.settings or own.applied_settings != NOTHING_APPLIED:
-            return own
-        older = {to.outline.settings for to in peers() if to.outline and not to.outline.applied_settings}
-        return replace(own, settings=0) if older and own.settings not in older else own
 
     def missed_by(self, caller: Protection) -> list[TrafficObject]:
         """Return the objects that a peer's waypoint cannot replace with its own.

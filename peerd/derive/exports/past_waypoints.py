@@ -50,7 +50,7 @@ from peerd.model.gateway_config import (
 )
 from peerd.model.pod_groups import SubsetWays
 from peerd.model.problems.addon import AddonProblem
-from peerd.model.protection import Protection, grant_for
+from peerd.model.protection import grant_for
 from peerd.model.record import Record
 from peerd.model.route_outline import RouteOutline
 
@@ -158,11 +158,7 @@ class PastWaypoints:
         self, ctx: Context, _key: str, scoped: ScopedService
     ) -> tuple[tuple[int, ...], RouteOutline] | None:
         rules = WaypointRules(ctx, self._names.traffic, scoped) if scoped.waypoint else None
-
-        def peers() -> list[Protection]:
-            return [to.service.protection for to in ctx.find(self._imports, str(scoped.info.object))]
-
-        return None if rules is None else (rules.digests, rules.outline_for(peers))
+        return None if rules is None else (rules.digests, rules.outline)
 
     def _if_refusing(self, ctx: Context, _key: str, scoped: ScopedService) -> bool | None:
         identities = self._exports.announced_waypoints(ctx, scoped) if scoped.waypoint else ()

@@ -1,7 +1,6 @@
 """Only the DestinationRule and the policy that istiod applies count, and the status has their effect."""
 
 import pytest
-from msgspec.structs import replace
 
 from tests.support.builders import kube_objects
 from tests.support.builders.attached import HTTP, ORDINARY, attached, labelled, waypoint
@@ -16,7 +15,6 @@ from tests.support.rigs.two_waypoints import (
     calls_peer,
     conditions,
     gateway,
-    learn,
     linked,
     new_cluster,
     reviews,
@@ -121,17 +119,6 @@ def test_only_settings_with_an_effect_on_waypoints_are_a_difference(east, west, 
 def test_a_setting_without_effect_does_not_make_routes_run_twice_in_a_failover():
     _, west = linked([route(""), UNREADY], [route(""), rule(MUTUAL, "*.local", ROOT)])
     assert gateway(west) == "passes"
-
-
-@pytest.mark.parametrize("older", [[], [rule(MUTUAL, subsets=subsets())]], ids=["without it", "with it"])
-def test_a_peer_that_compares_rules_as_written_finds_its_own_settings_in_ours(older):
-    east, west = linked([rule(MUTUAL)], older)
-    export = west.exports["shop/reviews"]
-    theirs = replace(export.protection.outline, applied_settings=0, applied_rules=0)
-    west.exports["shop/reviews"] = replace(export, protection=replace(export.protection, outline=theirs))
-    learn(east, west)
-    assert east.exports["shop/reviews"].protection.outline.settings == theirs.settings
-    assert (calls_peer(east), gateway(east)) == (True, "passes")
 
 
 @pytest.mark.parametrize(
