@@ -27,7 +27,7 @@ jobs:
       fail-fast: false
       matrix:
         istio: ["1.31.6", "1.32.2"] # one for each supported version in docs/start/compatibility.md
-        setup: ${{ fromJSON((github.event_name == 'pull_request' || inputs.only-smoke) && '["smoke"]' || '["gate", "joined", "addon", "empty", "three", "split", "strict", "host-names", "ipv6", "flat", "istio-upgrade"]') }}
+        setup: ${{ fromJSON((github.event_name == 'pull_request' || inputs.only-smoke) && '["smoke"]' || '["gate", "joined", "addon", "empty", "three", "strict", "host-names", "ipv6", "flat", "istio-upgrade"]') }}
         exclude:
           - {istio: "1.32.2", setup: istio-upgrade}
     env:

@@ -16,7 +16,7 @@ from tests.support.waiting import eventually_equal
 
 CERTIFICATES, CONTROL_PLANE, LINKS, _ = WITH_HELM
 OTHER = {"east": "west", "west": "east"}
-MODES = {"east": "standalone", "west": "split"}
+MODES = {"east": "standalone", "west": "addon"}
 HELM_INSTALL = "helm install peerd "
 
 
@@ -64,7 +64,7 @@ def ztunnels(installed, east_ca, west_ca):
     meshes = {}
     try:
         meshes["east"] = Ambient(ZTUNNEL, east, "east", ca=east_ca)
-        meshes["west"] = Ambient(ZTUNNEL, west, "west", "peerd", ca=west_ca)
+        meshes["west"] = Ambient(ZTUNNEL, west, "west", ca=west_ca)
         yield meshes
     except AssertionError as error:
         for name, mesh in meshes.items():
@@ -102,13 +102,14 @@ def has_no_key(shell):
         f"kubectl auth can-i --list --namespace {SYSTEM} --as system:serviceaccount:{SYSTEM}:peerd"
     )
     assert "serviceentries" in rights
-    assert all("[peerd-succession]" in line for line in rights.splitlines() if "secrets" in line)
+    own = "peerd-succession", "peerd-mirrors"
+    assert all(any(f"[{name}]" in line for name in own) for line in rights.splitlines() if "secrets" in line)
     assert "istio-ca-root-cert" not in rights
     secrets = shell.run(f"kubectl get secrets --namespace {SYSTEM} --output name").split()
-    assert [name for name in secrets if "sh.helm" not in name] == [
-        "secret/istiod-tls",
-        "secret/peerd-succession",
-    ]
+    assert [name for name in secrets if "sh.helm" not in name] in (
+        ["secret/istiod-tls", "secret/peerd-succession"],
+        ["secret/istiod-tls", "secret/peerd-mirrors", "secret/peerd-succession"],
+    )
 
 
 def trusts_two_roots(cluster):

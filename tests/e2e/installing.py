@@ -112,7 +112,7 @@ async def install_with_helm(servers, clusters, istio=None, network=""):
         shell.run(prepare)
         if istio is not None:
             istio.install(own("east"), cluster, shell)
-            helm += f"--set mode={istio.mode} "
+            helm += "--set mode=addon "
         shell.run(helm + peerd)
         files(own(links), shell)
         shell.run(own(commands(links)))

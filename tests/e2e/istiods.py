@@ -89,18 +89,14 @@ def condition(shell, service):
     return shell.run(f"kubectl get service {service} --namespace shop --output jsonpath={path}").strip()
 
 
-async def with_istiod(two_api_servers, clusters, mode, act, network=""):
-    istio = Istio(ISTIO, ISTIO / "out", definitions(), mode, network)
+async def with_istiod(two_api_servers, clusters, act, network=""):
+    istio = Istio(ISTIO, ISTIO / "out", definitions(), network)
     meshes: list[Ambient] = []
     try:
         installed = await install_with_helm(two_api_servers, clusters, istio, network)
-        control_plane = "peerd" if mode == "split" else "istiod"
-        meshes += [
-            Ambient(ZTUNNEL, installed[name][0], name, control_plane, network=network)
-            for name in ("east", "west")
-        ]
+        meshes += [Ambient(ZTUNNEL, installed[name][0], name, network=network) for name in ("east", "west")]
         try:
-            await asyncio.to_thread(act, mode, meshes, installed)
+            await asyncio.to_thread(act, meshes, installed)
         except AssertionError as error:
             for name, mesh in zip(("east", "west"), meshes, strict=True):
                 error.add_note(f"{name}:\n{installed[name][0].trouble()}\n{mesh.words()}")

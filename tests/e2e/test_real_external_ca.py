@@ -2,10 +2,11 @@
 
     make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout
 
-East is in mode standalone, and its istiod only signs. West is in mode split, and has a waypoint.
+East is in mode standalone, and its istiod only signs. West is in mode addon, and has a waypoint.
 """
 
 import asyncio
+import re
 import time
 from functools import partial
 
@@ -22,10 +23,8 @@ from tests.e2e.external_ca import (
     ztunnels,
 )
 from tests.e2e.installing import check, clusters, is_well
-from tests.e2e.istiods import (
-    pytestmark,
-)
-from tests.support.builders.kube_objects import SYSTEM
+from tests.e2e.istiods import ISTIOCTL, pytestmark
+from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.rigs.installed.istiod import CA_NAMESPACE
 
 __all__ = ["clusters", "istio", "pytestmark"]
@@ -35,17 +34,17 @@ def install(istio, name, cluster, shell):
     """Follow the manual, but give the CA's key to the external CA. Return that CA's address."""
     prepare(name, shell)
     if name == "east":
-        address, service = istio.install_as_ca(name, cluster, shell), "istiod"
+        address = istio.install_as_ca(name, cluster, shell)
+        # cert-manager would write this Secret.
+        ca = load_bundle(shell.directory / "certs" / name, time.time())
+        issued = server_certificate(ca, (f"istiod.{SYSTEM}.svc",), time.time())
+        (shell.directory / "tls.crt").write_bytes(issued.certificate_chain)
+        (shell.directory / "tls.key").write_bytes(issued.private_key)
+        shell.run(f"kubectl create secret tls istiod-tls --namespace {SYSTEM} --cert tls.crt --key tls.key")
     else:
         shell.run(f"kubectl create secret generic cacerts --namespace {SYSTEM} --from-file=certs/{name}")
         istio.install(name, cluster, shell)
-        address, service = f"istiod.{SYSTEM}.svc:15012", "peerd"
-    # cert-manager would write this Secret.
-    ca = load_bundle(shell.directory / "certs" / name, time.time())
-    issued = server_certificate(ca, (f"{service}.{SYSTEM}.svc",), time.time())
-    (shell.directory / "tls.crt").write_bytes(issued.certificate_chain)
-    (shell.directory / "tls.key").write_bytes(issued.private_key)
-    shell.run(f"kubectl create secret tls istiod-tls --namespace {SYSTEM} --cert tls.crt --key tls.key")
+        address = f"istiod.{SYSTEM}.svc:15012"
     install_peerd(name, cluster, shell, address)
     return address
 
@@ -60,8 +59,20 @@ async def test_clusters_call_each_other_without_a_key_in_peerd(two_api_servers, 
         calls = await asyncio.to_thread(call_both_ways, meshes, there)
         assert f"peerd has its certificate from {east_ca}" in await check(east, in_east)
         await asyncio.to_thread(has_no_key, in_east)
+        await asyncio.to_thread(read_with_istioctl, meshes["east"], in_east)
         await asyncio.to_thread(lose_the_ca, east, in_east, calls)
         await asyncio.to_thread(add_a_root, east, in_east, calls)
+
+
+def read_with_istioctl(mesh, shell):
+    """Check that the real istioctl can read the answers of a standalone peerd and its ztunnel."""
+    service = mesh.cluster.api.admin.get(kube_object("Service", "istiod", SYSTEM))
+    port = mesh.cluster.forward(service["spec"]["clusterIP"], 15012)
+    where = f"--xds-address 127.0.0.1:{port} --authority istiod.{SYSTEM}.svc"
+    assert "ztunnel-1.istio-system" in shell.run(f"{ISTIOCTL} proxy-status {where}")
+    (shell.directory / "ztunnel.json").write_text(mesh.configuration())
+    output = shell.run(f"{ISTIOCTL} ztunnel-config service --file ztunnel.json")
+    assert re.search(r"shop +details +240\.\S+", output), output
 
 
 def lose_the_ca(cluster, shell, calls):

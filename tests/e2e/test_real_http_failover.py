@@ -2,7 +2,7 @@
 
     make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout
 
-East calls. East and west run in mode split, each with a real istiod and a waypoint. North has only peerd.
+East calls. East and west run in mode addon, each with a real istiod and a waypoint. North has only peerd.
 Each cluster has its own region. Each test has its own Service, and applies the objects of the page to it.
 """
 
@@ -49,7 +49,7 @@ def documented(kind, name):
 
 def rule_for(name, **policy):
     rule = documented("DestinationRule", name)
-    rule["spec"]["host"] = f"{name}.shop.mesh.internal"  # as the page says for mode split
+    rule["spec"]["host"] = f"{name}.shop.mesh.internal"
     rule["spec"]["trafficPolicy"] |= policy
     return rule
 
@@ -157,7 +157,7 @@ def mesh(module_api_servers, _running, tmp_path_factory):
         install_north(installed)
         nodes = {}
         for name, (cluster, _) in installed.items():
-            nodes[name] = Ambient(ZTUNNEL, cluster, name, "istiod" if name == "north" else "peerd")
+            nodes[name] = Ambient(ZTUNNEL, cluster, name)
             stack.callback(nodes[name].close)
         yield Mesh(nodes, {name: shell for name, (_, shell) in installed.items()})
         for cluster, _ in installed.values():

@@ -3,7 +3,7 @@
     make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout ISTIO_CSR=/path/to/checkout
 
 The checkout needs the program `istio-csr` in its folder `out`. Its own chart installs it, with the values in
-the manual. cert-manager is a stand-in. East is in mode standalone. West is in mode split, and has a waypoint.
+the manual. cert-manager is a stand-in. East is in mode standalone. West is in mode addon, and has a waypoint.
 """
 
 import asyncio

@@ -6,12 +6,9 @@ The checkout needs `pilot-discovery`, `pilot-agent` and `istioctl` in its folder
 Envoy instead of Istio's build of Envoy.
 """
 
-import re
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-
-import pytest
 
 from tests.e2e.installing import clusters, section
 from tests.e2e.istiods import (
@@ -29,7 +26,6 @@ from tests.e2e.istiods import (
     waypoint,
     with_istiod,
 )
-from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.installed import outside
 from tests.support.waiting import eventually, eventually_equal
 
@@ -59,10 +55,10 @@ spec: {clusterIP: None, selector: {app: db}, ports: [{name: http, port: 80, targ
 """
 
 
-def table(mode):
+def table():
     """Return the expected result for each caller and callee, from docs/reference/modes.md."""
     text = section("docs/reference/modes.md", "Who reaches whom")
-    lines = text.partition(f"\n| `{mode}` |")[2].partition("\n\n")[0].splitlines()
+    lines = text.partition("\n| caller |")[2].partition("\n\n")[0].splitlines()
     head, _, *rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
     assert head == list(CALLEES)
     by_caller = {}
@@ -93,25 +89,23 @@ def _answer(caller, call, works, name):
     return call(name)
 
 
-@pytest.mark.parametrize("mode", ["split", "beside"])
-async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters, mode):
-    await with_istiod(two_api_servers, clusters, mode, _call)
+async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters):
+    await with_istiod(two_api_servers, clusters, _call)
 
 
-@pytest.mark.parametrize("mode", ["split", "beside"])
-async def test_weights_hold_for_the_callers_of_istiod(two_api_servers, clusters, mode):
-    await with_istiod(two_api_servers, clusters, mode, _weigh)
+async def test_weights_hold_for_the_callers_of_istiod(two_api_servers, clusters):
+    await with_istiod(two_api_servers, clusters, _weigh)
 
 
-def _call(mode, meshes, installed):
+def _call(meshes, installed):
     (east, in_east), (west, there) = installed["east"], installed["west"]
     in_the_east, in_the_west = meshes
-    documented = table(mode)
+    documented = table()
     there.run(
         "helm upgrade peering manifests/charts/peering --namespace istio-system --reuse-values"
         " --set eastwest.sidecars=true"
     )
-    _check_narrow_names(mode, meshes, installed)
+    _check_narrow_names(meshes, installed)
     in_the_west.serve("plain", **GLOBAL)
     in_the_west.serve("reviews", **BEHIND_WAYPOINT)
     apply(there, waypoint())
@@ -139,8 +133,7 @@ def _call(mode, meshes, installed):
     callers = {"ztunnel": by_name, "ingress": by_ingress, "sidecar": by_sidecar}
     for caller in (*callers, "ztunnel"):  # the results must be the same after a while
         check(caller, callers[caller], documented[caller])
-    reached = "InMesh" if mode == "split" else "Waypoint"
-    expected = {"plain": "InMesh", "reviews": reached, "side": "Sidecars", "old": "Sidecars"}
+    expected = {"plain": "InMesh", "reviews": "InMesh", "side": "Sidecars", "old": "Sidecars"}
     for name, reason in {**expected, "bare": "OutsideMesh"}.items():
         eventually_equal(partial(condition, there, name), reason, f"the status of {name}")
 
@@ -154,16 +147,14 @@ def _call(mode, meshes, installed):
             partial(goes_through_waypoint, in_the_east, by_name, name), f"{name} has the caller's waypoint"
         )
     check("waypoint", by_name, documented["waypoint"])
-    if mode == "split":
-        in_east.run(f"kubectl delete service {' '.join(NAMES)} --namespace shop")
-        there.run("kubectl label service side old bare --namespace shop istio.io/use-waypoint=waypoint")
-        for caller, call in {"ztunnel": by_name, "ingress": by_ingress}.items():
-            check(f"{caller}, with a waypoint before every Service,", call, dict.fromkeys(CALLEES, "works"))
-        _check_policies(there, west, front)
-        _check_tools(in_the_east, in_east)
+    in_east.run(f"kubectl delete service {' '.join(NAMES)} --namespace shop")
+    there.run("kubectl label service side old bare --namespace shop istio.io/use-waypoint=waypoint")
+    for caller, call in {"ztunnel": by_name, "ingress": by_ingress}.items():
+        check(f"{caller}, with a waypoint before every Service,", call, dict.fromkeys(CALLEES, "works"))
+    _check_policies(there, west, front)
 
 
-def _check_narrow_names(mode, meshes, installed):
+def _check_narrow_names(meshes, installed):
     """Check the calls of ztunnels in the table of docs/apps/stateful-services.md."""
     east, west = meshes
     here = east.pod("data", "db", says="east", subdomain="db")
@@ -181,38 +172,24 @@ def _check_narrow_names(mode, meshes, installed):
         check_answers(members["first"], f"{pod.name}.west", {says})
     check_answers(here, "west", set(members))
     check_answers(members["first"], "east", {"east"})
-    if mode == "split":
-        check_answers(members["first"], "west", set(members))
-    else:
-        assert members["first"].get("http://west.db.data.mesh.internal/") not in {"east", *members}
+    assert members["first"].get("http://west.db.data.mesh.internal/") not in {"east", *members}
 
 
-def _weigh(mode, meshes, installed):
-    """Each cluster has one Pod. So istiod can give ours a quarter of the calls, or none, but not 90 %."""
+def _weigh(meshes, installed):
+    """Each cluster has one Pod. The weights must hold for a ztunnel and for an ingress gateway."""
     east, in_east = installed["east"]
     for mesh in meshes:
         mesh.serve("plain", **GLOBAL)
     front = meshes[0].pod("web", "front")
-    url, options = "http://plain.shop.mesh.internal/", ()
-    by_istiod = url
-    if mode == "split":
-        apply(in_east, INGRESS, ROUTE.replace("NAME", "plain"))
-        east.until(partial(east.ready, "ingress-istio", "shop"), "the ingress gateway is ready")
-        address = next(pod.address for pod in east.pods.values() if pod.name.startswith("ingress-istio"))
-        by_istiod, options = f"http://{address}:8000/", ("--header", "Host: plain.example.com")
-    for weights, expected in (
-        ("east=25,west=75", {"plain in east": 25, "plain in west": 75}),
-        ("east=0,west=100", {"plain in west": 100}),
-        ("east=90,west=10", {"plain in east": 100}),
-    ):
-        in_east.run(f"kubectl annotate --overwrite service plain -n shop peering.peerd.io/weights={weights}")
-        front.expect_shares(by_istiod, expected, *options)
-    status = "kubectl get service plain --namespace shop --output json"
-    eventually(
-        lambda: "more than 3 points off" in in_east.run(status), "the Service says that shares are off"
-    )
-    if mode == "split":
-        front.expect_shares(url, {"plain in east": 90, "plain in west": 10})
+    apply(in_east, INGRESS, ROUTE.replace("NAME", "plain"))
+    east.until(partial(east.ready, "ingress-istio", "shop"), "the ingress gateway is ready")
+    address = next(pod.address for pod in east.pods.values() if pod.name.startswith("ingress-istio"))
+    for here in (25, 90):
+        weights = f"peering.peerd.io/weights=east={here},west={100 - here}"
+        in_east.run(f"kubectl annotate --overwrite service plain --namespace shop {weights}")
+        expected = {"plain in east": here, "plain in west": 100 - here}
+        front.expect_shares("http://plain.shop.mesh.internal/", expected)
+        front.expect_shares(f"http://{address}:8000/", expected, "--header", "Host: plain.example.com")
 
 
 def _check_policies(there, west, front):
@@ -236,17 +213,3 @@ def _check_policies(there, west, front):
         name = f"istio.io/use-waypoint-canary-weight={weight}"
         there.run(f"kubectl annotate service reviews --overwrite --namespace shop {name}")
         eventually(lambda expected=expected: denied() in expected, f"the canary gets {weight} % of the calls")
-
-
-def _check_tools(mesh, shell):
-    """Check that the real istioctl can read the answers of peerd and ztunnel."""
-    service = mesh.cluster.api.admin.get(kube_object("Service", "peerd", "istio-system"))
-    port = mesh.cluster.forward(service["spec"]["clusterIP"], 15012)
-    where = f"--xds-address 127.0.0.1:{port} --authority peerd.istio-system.svc"
-    eventually(  # each replica reports only its own clients
-        lambda: "ztunnel-1.istio-system" in shell.run(f"{ISTIOCTL} proxy-status {where}"),
-        "istioctl proxy-status names ztunnel",
-    )
-    (shell.directory / "ztunnel.json").write_text(mesh.configuration())
-    output = shell.run(f"{ISTIOCTL} ztunnel-config service --file ztunnel.json")
-    assert re.search(r"shop +plain +240\.\S+", output), output

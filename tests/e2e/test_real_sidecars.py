@@ -80,16 +80,16 @@ spec:
 """
 
 
-@pytest.mark.parametrize(("mode", "network"), [("split", ""), ("split", "flat"), ("beside", "")])
-async def test_sidecars_and_ambient_pods_call_each_other(two_api_servers, clusters, mode, network):
-    await with_istiod(two_api_servers, clusters, mode, partial(_mix, network), network)
+@pytest.mark.parametrize("network", ["", "flat"])
+async def test_sidecars_and_ambient_pods_call_each_other(two_api_servers, clusters, network):
+    await with_istiod(two_api_servers, clusters, partial(_mix, network), network)
 
 
-def _mix(network, mode, meshes, installed):
+def _mix(network, meshes, installed):
     """Check a table of docs/reference/modes.md, with mutual TLS required and a bridge on every Service."""
     (east, in_east), (west, there) = installed["east"], installed["west"]
     in_the_east, in_the_west = meshes
-    documented = mixed_table(f"`{mode}`, {'one network' if network else 'two networks'}")
+    documented = mixed_table("one network" if network else "two networks")
     there.run(
         "helm upgrade peering manifests/charts/peering --namespace istio-system --reuse-values"
         " --set eastwest.sidecars=true"
@@ -150,7 +150,7 @@ def _mix(network, mode, meshes, installed):
     _expect([("waypoint", by_ztunnel)], documented, {"own"}, "policies deny the gateway")
     there.run("kubectl delete authorizationpolicy at-pods --namespace shop")
     _expect([("waypoint", by_ztunnel)], documented, {"own", "bridge"}, "the bridge is for the waypoint")
-    if (mode, network) == ("split", ""):
+    if not network:
         _check_that_sidecars_need_the_bridge(there, front, side, in_the_east.enter(ingress))
 
 

@@ -148,7 +148,7 @@ async def test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar
     """West has an istiod. East's certificates have a placeholder in west's trust domain."""
 
     def call():
-        in_east, in_west = start(east), start(west, control_plane="peerd")
+        in_east, in_west = start(east), start(west)
         in_west.serve("reviews", **BEHIND_WAYPOINT)
         in_east.serve("ratings", **GLOBAL)
         target = {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "waypoint"}

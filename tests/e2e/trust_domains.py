@@ -40,7 +40,7 @@ def install(side, domain, *, certificates=None, network="", istio=None, charts="
     if istio is not None:
         (shell.directory / "certs").symlink_to(certificates)
         istio.install(name, cluster, shell, trustDomain=domain)
-        values["mode"] = "split"
+        values["mode"] = "addon"
     own = {"create": True, "cluster": name, "network": network, "deployment": {"replicas": 1}}
     for chart, content in {"peerd": values, "peering": {"eastwest": own}}.items():
         (shell.directory / f"{chart}.yaml").write_text(yaml.safe_dump(content))

@@ -16,7 +16,7 @@ from tests.support.rigs.documented import ROOT, commands, run_in_bash
 ROLES = ("east", "west", "north")
 NAMES = ROLES[:2]
 NEW_IMAGE = os.environ.get("PEERD_TEST_NEW_IMAGE", "")
-LAST, LAST_IMAGE = "87190f58", os.environ.get("PEERD_TEST_LAST_IMAGE", "")
+LAST, LAST_IMAGE = "83b445df", os.environ.get("PEERD_TEST_LAST_IMAGE", "")
 """The last release."""
 SMALL_PEERD = {"requests": {"cpu": "100m", "memory": "192Mi"}, "limits": {"memory": "768Mi"}}
 """The chart's size `small` with a lower CPU request, so that all Pods fit on a node with two CPUs."""

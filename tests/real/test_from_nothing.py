@@ -1,6 +1,5 @@
 """Installs, upgrades and removes peerd in empty clusters, as docs/platform/standalone-tutorial.md does."""
 
-import os
 import re
 import subprocess
 import sys
@@ -14,11 +13,10 @@ from tests.real.calls import calling
 from tests.real.clusters import GATEWAYS, at_once
 from tests.real.empty import NEEDS_EMPTY, names, releases
 from tests.real.istio import HELMS
-from tests.real.operators import NAMES, NEW_IMAGE, PLACES, Operator, answers, tutorial
+from tests.real.operators import LAST, LAST_IMAGE, NAMES, NEW_IMAGE, PLACES, Operator, answers, tutorial
 from tests.real.pods import IMAGE
 from tests.support.rigs.documented import ROOT
 
-RELEASED, OLD_IMAGE = "e8cff3d2", os.environ.get("PEERD_TEST_OLD_IMAGE", "")
 SYSTEM = "--namespace istio-system"
 pytestmark = NEEDS_EMPTY
 
@@ -130,18 +128,16 @@ def test_other_namespaces_a_missing_image_and_force(empty, operators):
 
 def test_an_upgrade_and_a_rollback_lose_no_call(empty, operators):
     """East has no Pod of the application, so each call passes west's gateway."""
-    if not OLD_IMAGE:
-        pytest.skip(f"needs OLD_IMAGE, the image of commit {RELEASED}")
+    if not LAST_IMAGE:
+        pytest.skip(f"needs LAST_IMAGE, the image of commit {LAST}")
     old = operators[0].folder / "old"
-    operators[0].run(f"mkdir old\ngit -C {ROOT} archive {RELEASED} peerd manifests | tar -x -C old")
-    crds = yaml.safe_load(PLACES).get("gatewayApi", {}).get("url")
+    old.mkdir()
+    operators[0].unpack(LAST, old)
 
     def install_old(operator):
         kubectl = f"kubectl --context {operator.folder.name}"
-        if crds:
-            operator.run(f"{kubectl} apply --server-side --filename {crds}")
-        peerd = {"image": OLD_IMAGE, "charts": f"{old}/manifests/charts"}
-        operator.run(f"PYTHONPATH={old} peerd {describe(operator, peerd=peerd, gatewayApi=None)}")
+        peerd = {"image": LAST_IMAGE, "charts": f"{old}/manifests/charts"}
+        operator.run(f"PYTHONPATH={old} peerd {describe(operator, peerd=peerd)}")
         operator.run(
             f"{kubectl} rollout status daemonsets {SYSTEM}\n"
             f"{kubectl} scale deployment peerd {SYSTEM} --replicas 3"
@@ -151,7 +147,7 @@ def test_an_upgrade_and_a_rollback_lose_no_call(empty, operators):
         at_once(lambda cluster: cluster.settle_on(image), empty)
 
     at_once(install_old, operators)
-    settle(OLD_IMAGE)
+    settle(LAST_IMAGE)
     link_and_serve(operators, empty)
     with calling(empty[0], sample.SHARED, [empty[1]]) as caller:
         began = time.monotonic()
@@ -162,7 +158,7 @@ def test_an_upgrade_and_a_rollback_lose_no_call(empty, operators):
             lambda each: each.run(f"helm --kube-context {each.folder.name} rollback peerd {SYSTEM}"),
             operators,
         )
-        settle(OLD_IMAGE)
+        settle(LAST_IMAGE)
         done = time.monotonic()
         time.sleep(4)
     calls = caller.calls()

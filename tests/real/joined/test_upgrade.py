@@ -1,27 +1,22 @@
-"""From earlier releases to this checkout, and back."""
+"""From the last release to this checkout, and back."""
 
-import os
 import re
-import time
 
 import pytest
 
 from tests.real import sample
-from tests.real.clusters import SYSTEM, at_once, until
+from tests.real.clusters import SYSTEM, at_once
 from tests.real.empty import helm
 from tests.real.joined.later import expect_new_service
 from tests.real.joined.streams import DENIED, Stream, contexts, streaming
 from tests.real.joined.subsets import VERSIONED, expect_v1_of, routed_to_v1
-from tests.real.joined.team import REMOTE, SERVERS, generated, istiod
+from tests.real.joined.team import REMOTE, SERVERS, generated
 from tests.real.joined.waypoints import applied_in, guarded, waypoints
 from tests.real.operators import LAST, LAST_IMAGE, NEW_IMAGE, ROLES
 from tests.real.with_istiod import shop
-from tests.support.rigs.documented import commands
 
 PAGE = "docs/platform/upgrade.md"
 JOIN = f"peerd join --contexts {','.join(ROLES)}"
-ENTRIES, ENTRIES_IMAGE = "e6ece763", os.environ.get("PEERD_TEST_ENTRIES_IMAGE", "")
-"""The last release that wrote each endpoint as a WorkloadEntry."""
 
 
 def _join_with(team, commit, image, folder):
@@ -73,26 +68,8 @@ def test_from_the_last_release_and_back(apart, tmp_path):
                 expect_v1_of(east, east, west)
 
 
-def _has_entries(cluster, prefix="autogensvc"):
+def _has_entries(cluster, prefix):
     return any(f"/{prefix}." in name for name in generated(cluster, "workloadentries"))
-
-
-@pytest.mark.skipif(not ENTRIES_IMAGE, reason=f"needs ENTRIES_IMAGE, the image of commit {ENTRIES}")
-def test_no_call_fails_in_the_upgrade_to_mirrors_and_on_the_way_back(apart, tmp_path):
-    team = apart
-    _join_with(team, ENTRIES, ENTRIES_IMAGE, tmp_path)
-    with streaming(team.usual_calls()) as streams:
-        assert all(map(_has_entries, team.callers))
-        with streams.step("the upgrade"):
-            team.join(section=("CHANGELOG.md", "Upgrade to mirrors"))
-            until(lambda: not any(map(_has_entries, team.callers)), "the entries are gone", pause=3)
-            time.sleep(5)
-        with streams.step("the way back"):
-            (text,) = commands("CHANGELOG.md", "Go back to a release without mirrors")
-            at_once(lambda role: team.run(text.replace("context east", f"context {role}")), ROLES)
-            at_once(lambda cluster: cluster.settle(istiod(cluster)), team.clusters)
-        assert all(map(_has_entries, team.callers))
-        assert not any(cluster.get("secret", "peerd-mirrors", SYSTEM) for cluster in team.clusters)
 
 
 def test_a_new_image_changes_only_the_image(team):

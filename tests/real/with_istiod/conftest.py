@@ -1,4 +1,4 @@
-"""Two linked clusters with an istiod. Each gets a waypoint and a Pod that calls."""
+"""Two linked clusters in mode addon. Each gets a waypoint and a Pod that calls."""
 
 import os
 
@@ -13,7 +13,7 @@ from tests.real.with_istiod import shop
 def pair():
     contexts = os.environ.get("PEERD_TEST_ISTIOD", "")
     if not contexts:
-        pytest.skip("needs two linked clusters with an istiod: ISTIOD=east,west")
+        pytest.skip("needs two linked clusters in mode addon: ISTIOD=east,west")
     east, west = clusters = [offered(each) for each in contexts.split(",")]
     east.link_to(west)
     at_once(sample.remove, clusters)

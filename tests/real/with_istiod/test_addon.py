@@ -21,12 +21,6 @@ SIDECAR = {"sidecar.istio.io/inject": "true", "istio.io/dataplane-mode": "none"}
 OUTSIDE = {"istio.io/dataplane-mode": "none"}
 
 
-@pytest.fixture(autouse=True)
-def _needs_addon(pair):
-    if {each.mode for each in pair} != {"addon"}:
-        pytest.skip("needs both clusters in mode addon")
-
-
 def _server(cluster, name, labels=None):
     return shop.pod(name, cluster.context, {name: "yes"} | (labels or {}))
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.real import faults, sample
-from tests.real.clusters import NAMESPACE, SYSTEM, until
+from tests.real.clusters import SYSTEM, until
 from tests.real.pods import named, pod_spec, running
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, GATEWAY_API, SCOPE, ordinary, policy, to_service
@@ -245,26 +245,3 @@ def test_a_sidecars_rule_for_hosts_holds_under_the_global_name(pair):
         shop.follow_advice(west, "side", deny)
         shop.expect(west, requests, [403, 200] * 2)
         assert "/admin" not in shop.seen(west, "side")
-
-
-def test_a_deny_for_a_whole_principal_holds_after_a_trust_domain_is_listed(pair):
-    """The caller has a new account, so its first certificate has a placeholder."""
-    _, west = pair
-    if west.mode == "addon":
-        pytest.skip("istiod signs, so certificates get no placeholders")
-    principal = f"cluster.local/ns/{NAMESPACE}/sa/refused"
-    listed = named("v1", "ConfigMap", NAMESPACE, {"peerd.io/trusted-domain": "true"}, SYSTEM)
-    listed["data"] = {"trustDomain": "partner.example"}
-    caller = shop.pod("refused", "caller")
-    caller["spec"]["serviceAccountName"] = "refused"
-    deny, principals = policy("whole", "DENY", paths=["/admin"]), [principal]
-    deny["spec"]["rules"][0]["from"] = [{"source": {"principals": principals}}]
-    requests = [(ordinary("whole"), path, {}) for path in ("/admin", "/")]
-    with west.applied(listed, deny), _served(pair, "whole", ["whole"], scope="cluster"):
-        principals.append(shop.in_status(west, "whole", r"add '(\S+)'")[1])
-        with west.applied(named("v1", "ServiceAccount", "refused"), caller):
-            shop.ready(west, "refused")
-            shop.expect(west, requests, [CLOSED, CLOSED], "refused")
-            west.apply(deny)
-            shop.expect(west, requests, [403, 200], "refused")
-        assert "/admin" not in shop.seen(west, "whole")

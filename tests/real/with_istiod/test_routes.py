@@ -1,17 +1,12 @@
-"""Routes hold for callers in other clusters, run once, and send no request round in a circle."""
+"""Routes hold for callers in other clusters, and run once."""
 
-import re
 from collections import Counter
 
-import pytest
-import yaml
-
 from tests.real import sample
-from tests.real.clusters import NAMESPACE, until
+from tests.real.clusters import until
 from tests.real.pods import named
 from tests.real.with_istiod import shop
-from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, GATEWAY_API, SCOPE, ordinary
-from tests.support.rigs.documented import http_failover
+from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, GATEWAY_API, ordinary
 
 MARK = {
     "type": "RequestHeaderModifier",
@@ -64,11 +59,11 @@ def test_a_header_match_and_a_split_hold_for_another_cluster(pair):
             _check_canary(pair, sample.host("canary"))
         with east.applied(*files):  # the same files in both clusters, but Pods only in west
             shop.in_status(east, "canary", "HTTPRoute")
-            if east.mode == "addon":  # east's waypoint runs the route, as with remote secrets
-                label = shop.in_status(east, "canary", r"route to Services with the label (\S+),")[1]
-                for cluster in pair:
-                    cluster.kubectl("label", "service", "v1", "v2", label)
-            _check_canary(pair, ordinary("canary"), is_followed=east.mode != "addon")
+            # East's waypoint runs the route, as with remote secrets.
+            label = shop.in_status(east, "canary", r"route to Services with the label (\S+),")[1]
+            for cluster in pair:
+                cluster.kubectl("label", "service", "v1", "v2", label)
+            _check_canary(pair, ordinary("canary"), is_followed=False)
 
 
 def test_our_waypoint_routes_the_ordinary_name_to_a_cluster_without_one(pair):
@@ -81,53 +76,6 @@ def test_our_waypoint_routes_the_ordinary_name_to_a_cluster_without_one(pair):
         until(lambda: _answers(east, host, 20) == {"west once": 20}, "west answers", seconds=90)
         shop.expect_routed(east, "onward", [west.context])
         with east.applied(shop.pod("onward", "east", {"onward": "yes"})):
-            expected = {"east once", "west once"} if east.mode == "addon" else {"east once"}
+            expected = {"east once", "west once"}
             until(lambda: set(_answers(east, host, 20)) == expected, "east answers", seconds=90)
         until(lambda: _answers(east, host, 20) == {"west once": 20}, "west answers again", seconds=90)
-
-
-def _documented(kind):
-    return yaml.safe_load(http_failover(kind).replace("shop", NAMESPACE))
-
-
-def _waypoint_requests(pair):
-    """Return how many requests the two waypoints have sent to other clusters, or tried to."""
-    total = 0
-    for cluster in pair:
-        page = cluster.kubectl(
-            "exec", f"deployment/{shop.WAYPOINT}", "--", "pilot-agent", "request", "GET", "clusters"
-        )
-        total += sum(map(int, re.findall(r"\|reviews\..*inner_connect_originate.*::rq_total::(\d+)", page)))
-    return total
-
-
-def test_no_request_goes_round_when_both_clusters_answer_with_errors(pair):
-    east, west = pair
-    if east.mode == "addon":
-        pytest.skip("in mode addon, joined/test_waypoints.py looks for circles")
-    host, rule, route = sample.host("reviews"), _documented("DestinationRule"), _documented("VirtualService")
-    del route["spec"]["http"][1]["retries"]
-    rule["spec"]["host"] = host
-    files = shop.service("reviews", BEHIND_WAYPOINT | {SCOPE: "global"}), rule
-
-    def crossings_of_failing_requests():
-        before = _waypoint_requests(pair)
-        for cluster in pair:
-            assert {status for status, _ in shop.ask(cluster, [(host, "/", {})] * 20)} == {503}
-        return _waypoint_requests(pair) - before
-
-    with (
-        east.applied(*files, shop.pod("reviews", "east", {"reviews": "yes"})),
-        west.applied(*files, shop.pod("reviews", "west", {"reviews": "yes"})),
-    ):
-        for cluster in pair:
-            shop.in_status(cluster, "reviews", "could send a request back")
-            shop.tell(cluster, "reviews", "/fail")
-        assert crossings_of_failing_requests() == 0
-        with east.applied(route), west.applied(route):
-            shop.tell(west, "reviews", "/recover")
-            until(lambda: _answers(east, host, 20) == {"west": 20}, "east fails over to west", seconds=120)
-            shop.tell(west, "reviews", "/fail")
-            crossings = crossings_of_failing_requests()
-            print(f"\n40 failing requests crossed between the clusters {crossings} times")
-            assert 0 < crossings <= 12  # each waypoint ejects the other after five errors

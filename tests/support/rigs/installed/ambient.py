@@ -151,7 +151,7 @@ class Ambient:
     """One node with ztunnel.
 
     *name* is the cluster's id; its *network* is `<name>-net` by default. ztunnel gets its configuration and
-    certificates from the Service *control_plane*, or the certificates from the address *ca*. It reports
+    certificates from the Service istiod, or the certificates from the address *ca*. It reports
     *version*, as Istio's image would make it do.
     """
 
@@ -160,13 +160,11 @@ class Ambient:
         ztunnel: Path,
         cluster: InstalledCluster,
         name: str,
-        control_plane: str = "istiod",
         *,
         version: str = "",
         network: str = "",
         ca: str = "",
     ) -> None:
-        self._control_plane = f"{control_plane}.{_SYSTEM}.svc"
         self.cluster = cluster
         self.name = name
         self._files = Path(tempfile.mkdtemp(prefix="ztunnel-"))
@@ -192,7 +190,7 @@ class Ambient:
         threading.Thread(target=self._serve_ztunnel, daemon=True).start()
         self.log = self._files / "ztunnel.log"
         mount = ("sh", "-ec", _MOUNT, "sh", str(self._files), str(ztunnel), *ARGUMENTS)
-        variables = environment(self.name, network or f"{self.name}-net", f"{self._control_plane}:15012")
+        variables = environment(self.name, network or f"{self.name}-net", f"istiod.{_SYSTEM}.svc:15012")
         of_pod = {
             "NODE_NAME": NODE,
             "POD_NAME": "ztunnel-1",

@@ -1,7 +1,7 @@
 """A real istiod next to peerd, installed from Istio's chart, and the Envoys that istiod configures.
 
-    istio = Istio(checkout, programs, definitions, "split")
-    istio.install("west", cluster, shell)        # before peerd, which then runs with --mode=split
+    istio = Istio(checkout, programs, definitions)
+    istio.install("west", cluster, shell)        # before peerd, which then runs with --mode=addon
 
 The tests run upstream Envoy instead of Istio's Envoy. So a relay (xds_relay.py) between Istio's agent and
 istiod removes the few filters that only Istio's Envoy has.
@@ -37,14 +37,10 @@ class Istio:
     Args:
         source: a checkout of Istio's repository.
         routes: the directory with the standard CustomResourceDefinitions of the Gateway API.
-        mode: peerd's mode, which determines istiod's flags (docs/reference/modes.md).
         network: of all clusters; by default, each has its own.
     """
 
-    def __init__(
-        self, source: Path, programs: Path, routes: Path, mode: str = "split", network: str = ""
-    ) -> None:
-        self.mode = mode
+    def __init__(self, source: Path, programs: Path, routes: Path, network: str = "") -> None:
         self._network = network
         self._source = source
         self._routes = routes
@@ -74,7 +70,7 @@ class Istio:
         With *ca*, the CA at that address signs in place of istiod.
         """
         relay = f"{cluster.network.node_ip}:15010"
-        values = _values(name, relay, self.mode, mesh)
+        values = _values(name, relay, mesh)
         if self._network:
             values["global"] |= {"network": self._network}
         if ca:
@@ -111,7 +107,7 @@ class Istio:
 
         Like istio-csr, it lets ztunnels ask for the identities on their node, and writes the roots.
         """
-        values = _values(name, "", "beside", {}) | {"trustedZtunnelNamespace": "istio-system"}
+        values = _values(name, "", {}) | {"trustedZtunnelNamespace": "istio-system"}
         values["global"] |= {"istioNamespace": CA_NAMESPACE}
         values["env"] |= {"PILOT_ENABLE_GATEWAY_API": "false"}
         (shell.directory / "ca.yaml").write_text(yaml.safe_dump(values))
@@ -131,12 +127,10 @@ class Istio:
         shutil.rmtree(self._files)
 
 
-def _values(name: str, relay: str, mode: str, mesh: dict[str, object]) -> dict[str, object]:
-    multi_network = str(mode == "split").lower()
+def _values(name: str, relay: str, mesh: dict[str, object]) -> dict[str, object]:
     flags = {
-        "AMBIENT_ENABLE_MULTI_NETWORK": multi_network,
-        "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS": multi_network,
-        "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES": "false",
+        "AMBIENT_ENABLE_MULTI_NETWORK": "true",
+        "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS": "true",
         "PILOT_ENABLE_METADATA_EXCHANGE": "false",
         "VALIDATION_WEBHOOK_CONFIG_NAME": "",
         "INJECTION_WEBHOOK_CONFIG_NAME": "",
