@@ -12,7 +12,7 @@ from peerd.cli.contexts import Names, Session, contexts_option, with_session
 from peerd.cli.link import approve_root_option, peer_option, read_cards, replace_option
 from peerd.cli.manifests import directory_option, show_file
 from peerd.cli.parameters import Duration, InputFile, Text, choice
-from peerd.cli.plans import Dialogue
+from peerd.cli.plans import JSON, Dialogue, DryRun, dry_run_option, exit_code_option
 from peerd.cli.questions import yes_option
 from peerd.cli.terminal import fail, say
 from peerd.kube.base import ApiError, ApiUnreachableError
@@ -27,12 +27,13 @@ from peerd.operate.install.install_file import CHARTS
 from peerd.operate.join.card_peers import card_peer
 from peerd.operate.join.checks import findings, istio_faults
 from peerd.operate.join.entrance import public_addresses
-from peerd.operate.join.generated_files import Output, cluster_file
+from peerd.operate.join.generated_files import Output, cluster_files
 from peerd.operate.join.generating import plan_files
 from peerd.operate.join.leaving import FORGET, plan_leave, read_for_leave
 from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Plan, Site, read_site
 from peerd.operate.join.values import CONTEXTS, NAMES
+from peerd.operate.join.values_files import FORMATS
 from peerd.operate.plan import gitops
 
 _IMAGE = f"registry.example.com/peerd:{__version__}"
@@ -49,9 +50,16 @@ Examples:
   peerd leave --context north --peers east,west
   peerd leave --lost north --peers east,west
 """
+_NEXT: dict[str | None, str] = {
+    None: "run each script",
+    "helm": "commit the files, and run the commands above",
+    "kustomize": "commit the files, and apply what `kubectl kustomize --enable-helm` makes of each folder",
+    **{tool: f"commit each file for {name}" for tool, name in gitops.TOOLS.items()},
+}
 _COMMON = (
     contexts_option,
-    click.option("--dry-run", is_flag=True, help="Print the plan, and change nothing."),
+    dry_run_option,
+    exit_code_option,
     yes_option,
     click.option(
         "--no-restart",
@@ -169,8 +177,9 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
 @click.option(
     "-o",
     "--output",
-    type=choice(*gitops.TOOLS),
-    help="With --generate: print the objects of Flux or Argo CD instead of commands.",
+    type=choice(*FORMATS, *gitops.TOOLS, JSON),
+    help="With --generate: write values for helm or kustomize, or the objects of Flux or Argo CD, instead of"
+    " commands. With --dry-run: json.",
 )
 @click.option(
     "--charts",
@@ -193,6 +202,7 @@ async def join(
     *,
     contexts: tuple[str, ...],
     dry_run: bool,
+    exit_code: bool,
     yes: bool,
     no_restart: bool,
     patience: float,
@@ -227,14 +237,11 @@ async def join(
 
     Later runs and new clusters keep the image, and your choice of load balancer, hop and global names.
     """
-    wanted = Output(output, directory, _by_context("--destination", destinations))
-    if (output or charts or directory) and not generate:
-        fail("--output, --charts and --dir: can be used only with --generate")
-    if output and not charts.startswith(gitops.REGISTRIES):
-        fail(
-            f"--charts: {gitops.TOOLS[output]} needs peerd's charts in a registry; push them"
-            " to one, and name it"
-        )
+    preview = DryRun.of(output, dry_run=dry_run, exit_code=exit_code)
+    wanted = Output(None if output == JSON else output, directory, _by_context("--destination", destinations))
+    if generate and (exit_code or output == JSON):
+        fail("--generate: makes files, and no plan; leave out --exit-code and --output json")
+    _check_output(wanted, charts, generate=generate)
     if generate and len(contexts) > 1 and not directory:
         fail("--generate: makes one file for each context; add --dir")
     if both := sorted(set(node_ports) & set(no_node_ports)):
@@ -270,7 +277,7 @@ async def join(
     _check_contexts("--keep-remote-secrets", keep_remote_secrets, clusters)
     _check_contexts(f"--values: {CONTEXTS}", (options.values or {}).get(CONTEXTS, ()), clusters)
     sites = [await read_site(cluster, options) for cluster in clusters]
-    dialogue = Dialogue(session, clusters, error=generate)
+    dialogue = Dialogue(session, [each.context for each in clusters], error=generate or output == JSON)
     dialogue.section("Found:", (f"{site}: {line}" for site in sites for line in findings(site)))
     faults = [f"{site}: {line}" for site in sites for line in await istio_faults(site)]
     dialogue.section("Warnings about Istio:", faults)
@@ -282,7 +289,7 @@ async def join(
     if yes and unapproved:
         words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
         plan.problems.append(f"--yes: does not approve a new root; compare it, and add {words}")
-    if await dialogue.offer(plan, options, dry_run=dry_run, yes=yes):
+    if await dialogue.offer(plan, options, dry_run=preview, yes=yes):
         plan.chores += [chore for site in sites for chore in await public_addresses(site)]
         dialogue.conclude(plan)
 
@@ -298,11 +305,14 @@ async def join(
     help="The names of clusters that are gone. The --peers remove their roots and links.",
 )
 @click.option("--force", is_flag=True, help="Go on without a peer, or without a working remote secret.")
+@click.option("-o", "--output", type=choice(JSON), help="With --dry-run: print the plan as JSON.")
 async def leave(
     session: Session,
     *,
     contexts: tuple[str, ...],
     dry_run: bool,
+    exit_code: bool,
+    output: str | None,
     yes: bool,
     no_restart: bool,
     patience: float,
@@ -315,6 +325,7 @@ async def leave(
     The command prints what each step does to running calls, and asks before it changes anything. Run it again
     to continue after an interruption.
     """
+    preview = DryRun.of(output, dry_run=dry_run, exit_code=exit_code)
     if lost and not peers:
         fail("--lost: name the contexts of the remaining clusters with --peers")
     if peers and (not (contexts or lost) or set(peers) & set(contexts)):
@@ -328,8 +339,9 @@ async def leave(
             say(f"Note: {FORGET}", error=True)
         raise
     staying = [await read_for_leave(each, options, stays=True) for each in clusters if each.context in peers]
-    plan, dialogue = await plan_leave(leaving, staying, lost), Dialogue(session, clusters)
-    if await dialogue.offer(plan, options, dry_run=dry_run, yes=yes):
+    plan = await plan_leave(leaving, staying, lost)
+    dialogue = Dialogue(session, [each.context for each in clusters])
+    if await dialogue.offer(plan, options, dry_run=preview, yes=yes):
         dialogue.conclude(plan)
     if plan.leftovers:
         session.codes.append(FINDINGS)
@@ -338,7 +350,9 @@ async def leave(
 async def _print(
     plan: Plan, dialogue: Dialogue, session: Session, sites: Sequence[Site], output: Output
 ) -> None:
-    files = [] if plan.problems else [await cluster_file(plan, site, output) for site in sites]
+    files = (
+        [] if plan.problems else [file for site in sites for file in await cluster_files(plan, site, output)]
+    )
     dialogue.remarks(plan)
     if plan.problems:
         session.codes.append(FINDINGS)
@@ -347,8 +361,22 @@ async def _print(
         show_file(file, output.directory)
     if manual := ", ".join(dict.fromkeys(step.context for step in plan.steps if not step.actions)):
         say(f"To do: {manual}: the file lists steps to do BY HAND", error=True)
-    step = f"commit each file for {gitops.TOOLS[output.tool]}" if output.tool else "run each script"
-    say(f"Next: {step}.", error=True)
+    say(f"Next: {_NEXT[output.tool]}.", error=True)
+
+
+def _check_output(output: Output, charts: str, *, generate: bool) -> None:
+    tool = output.tool
+    if (tool or charts or output.directory) and not generate:
+        fail("--output, --charts and --dir: can be used only with --generate")
+    if tool in gitops.TOOLS and not charts.startswith(gitops.REGISTRIES):
+        fail(
+            f"--charts: {gitops.TOOLS[tool]} needs peerd's charts in a registry; push them"
+            " to one, and name it"
+        )
+    if tool == "kustomize" and not charts:
+        fail("--charts: is missing; name a registry, or a copy of the folder that `peerd charts` prints")
+    if tool in FORMATS and not output.directory:
+        fail(f"--output {tool}: makes several files for each context; add --dir")
 
 
 def _by_context(option: str, pairs: Sequence[str]) -> dict[str, str]:

@@ -61,8 +61,8 @@ class Rotation:
         clusters = await self.session.open(contexts)
         signers = [await read_signer(cluster, options) for cluster in clusters]
         plan = await {ADD: self._add, SIGN: self._sign, REMOVE: self._remove}[self.step](signers)
-        dialogue = Dialogue(self.session, clusters)
-        if await dialogue.offer(plan, options, dry_run=False, yes=yes):
+        dialogue = Dialogue(self.session, [each.context for each in clusters])
+        if await dialogue.offer(plan, options, dry_run=None, yes=yes):
             dialogue.conclude(plan)
 
     async def _add(self, signers: Sequence[Signer]) -> Plan:

@@ -13,6 +13,9 @@ FINDINGS = 1
 NOT_ASKED = 3
 """Exit code: a cluster could not be reached, and nothing worse was found."""
 
+PENDING = 4
+"""Exit code, only with `--exit-code`: a plan has steps, and nothing stops it."""
+
 Attempt = Callable[[], AbstractContextManager[None]]
 """Returns a context manager that catches and reports an error. The command continues with other clusters."""
 

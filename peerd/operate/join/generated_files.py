@@ -10,8 +10,10 @@ from peerd.operate.apply import owner_of
 from peerd.operate.join.chart_objects import move_into_chart
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import value_at
+from peerd.operate.join.values_files import FORMATS, values_files
 from peerd.operate.plan import gitops, shell
 from peerd.operate.plan.files import File
+from peerd.operate.plan.steps import Step
 from peerd.operate.trees import Tree
 
 _ORIGIN = "from `peerd join --generate`"
@@ -28,25 +30,33 @@ class Output(Record, frozen=True):
     destinations: Mapping[str, str]
 
 
-async def cluster_file(plan: Plan, site: Site, output: Output) -> File:
-    """Return the file with one cluster's part of *plan*. Refuses the plan if the file would do harm."""
+async def cluster_files(plan: Plan, site: Site, output: Output) -> list[File]:
+    """Return the files with one cluster's part of *plan*. Refuses the plan if they would do harm."""
     steps = [step for step in plan.steps if step.context == str(site)]
-    header = [f"Cluster {site.name}: peerd {__version__} in mode addon, {_ORIGIN}"]
+    header = f"Cluster {site.name}: peerd {__version__} in mode addon, {_ORIGIN}"
     if not output.tool:
-        return File(site.name, f"{site.name}.sh", shell.script(header, steps, site.tools))
+        return [File(site.name, f"{site.name}.sh", shell.script([header], steps, site.tools))]
+    if output.tool in FORMATS and output.directory:
+        return await values_files(site, header, steps, output.tool, output.directory)
+    return [await _for_gitops(plan, site, [header], steps, output, tool=output.tool)]
+
+
+async def _for_gitops(
+    plan: Plan, site: Site, header: list[str], steps: list[Step], output: Output, *, tool: str
+) -> File:
     destination = output.destinations.get(site.cluster.context)
     target = gitops.Destination(site.name, destination) if destination else None
     steps = await move_into_chart(site, steps, takes_over=target is not None)
     name = f"{site.name}/peerd.yaml"  # both tools sync whole folders
     if not output.directory:
-        return File(site.name, name, gitops.objects(header, steps, output.tool, target))
+        return File(site.name, name, gitops.objects(header, steps, tool, target))
     flat = output.directory / f"{site.name}.yaml"
     if _is_generated(_read(flat)):  # releases up to 0.8.0 wrote this path, and the tool reads it there
         name = flat.name
     elif (folder := output.directory / site.name).is_file():
         plan.refuse(site, f"--dir: {folder} is a file, but must become this cluster's folder; move it")
     path = output.directory / name
-    text = gitops.objects(header, steps, output.tool, target, _place_of_applications(site, _read(path)))
+    text = gitops.objects(header, steps, tool, target, _place_of_applications(site, _read(path)))
     _check_applications_stay(plan, site, path, text)
     return File(site.name, name, text)
 

@@ -11,6 +11,7 @@ from peerd.model.documents import read_yaml
 from peerd.operate.errors import FINDINGS, NotDoneError, errors_of, explain, refusals_of
 from peerd.operate.plan import shell, tools
 from peerd.operate.plan.steps import MANAGER, Action, Later, Pause, Shell, Step, Try, Upgrade, Wait, Write
+from peerd.operate.trees import Tree
 
 REFUSAL = re.compile("denied (the )?request|is forbidden|failed calling webhook")
 
@@ -44,13 +45,10 @@ async def _try_release(action: Upgrade) -> list[str]:
 
     Only refusals count. Other errors may come from fields that Helm would remove, and an apply keeps.
     """
-    render = shell.preamble([action]) + shell.helm_upgrade(action, " --dry-run=server --output json")
     apply = f"{action.tools.kubectl} apply --server-side --force-conflicts --dry-run=server --filename -"
     manifest, refusals = "", []
     try:
-        printed = await asyncio.to_thread(tools.run, render)
-        # A pull from a registry prints lines too.
-        manifest = json.loads(printed.strip().rpartition("\n")[2]).get("manifest", "")
+        manifest = (await asyncio.to_thread(render, action)).get("manifest", "")
         await asyncio.to_thread(tools.run, apply, given=manifest)
     except (NotDoneError, json.JSONDecodeError) as error:
         if REFUSAL.search(str(error)):
@@ -59,6 +57,14 @@ async def _try_release(action: Upgrade) -> list[str]:
     if action.try_later:
         refusals += await action.try_later(list(filter(None, read_yaml(manifest.encode(), strict=False))))
     return refusals
+
+
+def render(action: Upgrade) -> Tree:
+    """Return the release that helm would make. Raises NotDoneError and JSONDecodeError."""
+    commands = shell.preamble([action]) + shell.helm_upgrade(action, " --dry-run=server --output json")
+    printed = tools.run(commands).strip().rpartition("\n")[2]  # a pull from a registry prints lines too
+    release: Tree = json.loads(printed)
+    return release
 
 
 async def carry_out(step: Step, say: Callable[[str], None], patience: float, refused: int = FINDINGS) -> None:

@@ -65,9 +65,10 @@ class Upgrade(Record, frozen=True):
 
 
 class Shell(Record, frozen=True):
-    """Commands with kubectl or helm."""
+    """Commands with kubectl or helm. Those in `is_done` change nothing, and succeed if these would not."""
 
     commands: str
+    is_done: str = "false"
 
 
 class Wait(Record, frozen=True):
