@@ -46,6 +46,7 @@ from peerd.observe.peer_dials import PeerDials
 from peerd.observe.problems import DERIVED, Problems
 from peerd.peering.shared_view import OwnView
 from peerd.peering.targets import resolve_host
+from peerd.publish.admitted_clusters import Admitted
 from peerd.publish.allocator import Allocator, DiskAllocator
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
@@ -134,6 +135,9 @@ class Components:
         self.mirrors = self._build_mirrors(permit)
         if publishing is not None:
             publishing.follow(self.federation.table, self.paths.facts, self.paths.may_be_lossy)
+            publishing.admitted = lambda: Admitted(
+                self.federation.importers, frozenset(self.world.in_other_segments.values())
+            )
             self.world.served_names.troubles = publishing.troubles
 
         self.identity = Identity(

@@ -33,6 +33,7 @@ from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
 from peerd.observe.debug import PublishingView
 from peerd.peering.peers import PeerTable
+from peerd.publish.admitted_clusters import Admitted
 from peerd.publish.conditions import problem
 from peerd.publish.events import NOTICE_REASONS, WARNING, Events, InvolvedObject, reason_of
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
@@ -85,7 +86,7 @@ class Publishing:
             owns=PEERD_CONDITIONS.__contains__,
             timed_by_reason=TIMED_BY_REASON,
         )
-        self._statuses = StatusPublisher(
+        self.statuses = StatusPublisher(
             self.writer,
             clock=clock,
             peer=self._peer_facts,
@@ -94,7 +95,7 @@ class Publishing:
             gateway=self._gateway_facts,
             settings=derivation_settings(config),
         )
-        self.troubles = self._statuses.calls.troubles
+        self.troubles = self.statuses.calls.troubles
         self._other_roots = OtherRoots(derivation_settings(config))
         self._domains = TrustedDomains(config.system_namespace)
         self._gateways = self._gateway_controller(objects) if config.gateway_image else None
@@ -104,6 +105,8 @@ class Publishing:
         self._table: PeerTable | None = None
         self._path: Callable[[ObjectKey], PathFacts] = lambda _key: PathFacts()
         self._may_be_lossy: Callable[[ObjectKey], bool] = lambda _key: False
+        self.admitted: Callable[[], Admitted] = Admitted
+        """Says who may import from this cluster. It is asked once a second."""
         self._new_problems: dict[tuple[str, Diagnostic], None] = {}
         self._settled = False
         self._changed = asyncio.Event()
@@ -144,7 +147,7 @@ class Publishing:
                     change.key, change.object if isinstance(change.object, Gateway) else None
                 )
             if change.kind in STATUS_KINDS:
-                self._statuses.update_object(change.kind, change.key, change.object)
+                self.statuses.update_object(change.kind, change.key, change.object)
                 self._changed.set()
 
     def set_ca(self, address: str) -> None:
@@ -153,7 +156,7 @@ class Publishing:
             self._gateways.set_ca(address)
 
     def committed(self, commit: Commit) -> None:
-        self._statuses.update_names(commit.federation)
+        self.statuses.update_names(commit.federation)
         if self._gateways is not None and commit.info is not None:
             self._gateways.join(commit.info.trust_domain)
         for _, issuer in commit.issuer:
@@ -169,7 +172,7 @@ class Publishing:
 
     def problem(self, place: str, before: Sequence[Diagnostic], now: Sequence[Diagnostic]) -> None:
         """Receive the previous and the present diagnostics of a place (`peerd.observe.problems.Problems`)."""
-        self._statuses.update_diagnostics(place, before, now)
+        self.statuses.update_diagnostics(place, before, now)
         for each in before:
             self._new_problems.pop((place, each), None)
         for each in now:
@@ -178,13 +181,13 @@ class Publishing:
         self._changed.set()
 
     def peer_changed(self, key: ObjectKey) -> None:
-        self._statuses.update_peer(key)
+        self.statuses.update_peer(key)
         self._changed.set()
 
     def settle(self) -> None:
         """Start to write. Call this after derivation has processed all sources and stored imports."""
         self._settled = True
-        self._statuses.start()
+        self.statuses.start()
         if self._gateways is not None:
             self._gateways.settle()
         self._changed.set()
@@ -211,19 +214,24 @@ class Publishing:
         return PublishingView(
             writes=self.lease.remaining() > 0,
             holder=self.lease.holder,
-            pending=self.writer.pending + self._statuses.pending,
+            pending=self.writer.pending + self.statuses.pending,
             requests=tuple((*key, count) for key, count in sorted(self.writer.counts.items())),
             events=tuple(sorted(self.events.counts.items())),
             leftovers=self._leftovers.names,
             lists_secrets=self._leftovers.allowed is not False,
+            shared_services=self.statuses.exported,
         )
 
     async def _flush_regularly(self) -> None:
+        next_look = self._clock.monotonic()
         while True:
             if await is_set_within(self._changed, _CHECK_SECONDS):
                 await asyncio.sleep(_FLUSH_SECONDS)
             self._changed.clear()
-            if self._statuses.flush():
+            if (now := self._clock.monotonic()) >= next_look:
+                next_look = now + _CHECK_SECONDS
+                self.statuses.update_admitted(self.admitted())
+            if self.statuses.flush():
                 self._changed.set()
             self._record_problems()
 
@@ -277,7 +285,7 @@ class Publishing:
         for _place, diagnostic in problems:
             kind, _, name = diagnostic.object.partition("/")
             kind_info = KINDS_BY_NAME.get(kind)
-            if kind_info is None or self._statuses.shows(diagnostic):
+            if kind_info is None or self.statuses.shows(diagnostic):
                 continue
             namespace, _, rest = name.rpartition("/")
             about, (shown,) = InvolvedObject(resource_of(kind_info), namespace, rest), problem([diagnostic])
@@ -299,7 +307,7 @@ class Publishing:
 
     def _transition(self, transition: Transition) -> None:
         service = f"{transition.ref.namespace}/{transition.ref.name}"
-        if transition.after["reason"] == MOVED and self._statuses.link_tells_move(service):
+        if transition.after["reason"] == MOVED and self.statuses.link_tells_move(service):
             return
         event = reason_of(transition)
         if event is not None:

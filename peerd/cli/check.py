@@ -14,6 +14,7 @@ from peerd.cli.join import read_values
 from peerd.cli.parameters import Duration, InputFile, Text, UserPath, choice
 from peerd.cli.terminal import fail, say, say_json
 from peerd.model import forms
+from peerd.model.diagnostic import Level
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
 from peerd.operate.check.gather import gather_all
@@ -52,6 +53,13 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
     type=Duration(),
     help="Repeat the checks until there are no errors. Give up after this duration, such as 2m.",
 )
+@click.option(
+    "--failure-threshold",
+    "threshold",
+    default="error",
+    type=choice("error", "warning"),
+    help="warning: warnings count like errors, for the exit code and for --wait.",
+)
 @click.option("--only", default=(), metavar="ID,...", type=Names(), help="Run only these checks.")
 @click.option("--skip", default=(), metavar="ID,...", type=Names(), help="Leave out these checks.")
 @click.option(
@@ -75,6 +83,7 @@ async def check(
     values: IO[bytes] | None,
     verbose: bool,
     patience: float,
+    threshold: str,
     only: tuple[str, ...],
     skip: tuple[str, ...],
     output: str,
@@ -103,11 +112,11 @@ async def check(
                 cluster for cluster, here in zip(clusters, mesh.clusters, strict=True) if here.replicas
             ]
             mesh = replace(mesh, closures=tuple(await upgrade_closures(running)))
-        result = report.run(mesh, wanted)
+        result = report.run(mesh, wanted, Level[threshold.upper()])
         if not result.exit_code or loop.time() + _SECONDS > end:
             break
         if not is_told:
-            say(f"there are errors; checking again for {patience:.0f} s at most", error=True)
+            say(f"there are {threshold}s; checking again for {patience:.0f} s at most", error=True)
             is_told = True
         await asyncio.sleep(_SECONDS)
     if directory is not None:

@@ -87,6 +87,7 @@ from peerd.derive.routing_reports.backends import Backends, SubsetStatus
 from peerd.derive.routing_reports.left_out_peers import LeftOutPeers
 from peerd.derive.routing_reports.name_status import NameStatus
 from peerd.derive.routing_reports.nearest_clusters import NearestClusters
+from peerd.derive.routing_reports.other_segments import in_other_segments
 from peerd.derive.routing_reports.refused_requests import RefusedRequests
 from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.derive.subsets.assignments import SubsetAssignments
@@ -136,6 +137,7 @@ class World:
         tables = self._route(given, exports)
         self.waiting, self._tables = self.global_services.accepted.waiting, tables
         self._assignments: Mapping[str, LoadAssignment] = {}
+        self.in_other_segments = in_other_segments(self.engine, given, self._segments).values
         left_out = LeftOutPeers(self.engine, given, tables.routing.ranks)
         obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
         self._commit_as("obstacles", obstacles.table)

@@ -17,6 +17,7 @@ from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import Record
 from peerd.model.rollout import Rollout
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
+from peerd.model.service_details import Importers
 from peerd.model.steering import Steering
 from peerd.model.troubles import Losses, Trouble
 
@@ -217,6 +218,7 @@ class FederatedName(Record, frozen=True):
     others: int  # the number of all other clusters that export it
     obstacles: tuple[Diagnostic, ...] = ()  # between other clusters and our endpoints, the worst first
     bridge: Bridge | None = None
+    importers: Importers | None = None  # those that our own Service or ServiceEntry asks for
     mode: RunMode = RunMode.STANDALONE
     only_asked_names: bool = False  # as in `Settings`
     is_local: bool = False  # the host is the Service's ordinary name

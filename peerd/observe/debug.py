@@ -123,6 +123,7 @@ class PublishingView(Record, frozen=True):
     events: tuple[tuple[str, int], ...] = ()
     leftovers: tuple[str, ...] = ()
     lists_secrets: bool = True
+    shared_services: int = 0
 
 
 class Snapshot(Record, frozen=True):
@@ -309,6 +310,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "acceptedPeers": list(snapshot.accepted_peers),
         "importers": list(snapshot.importers),
         "writer": _writer(snapshot.publishing),
+        "sharedServices": snapshot.publishing and snapshot.publishing.shared_services,
         "version": __version__,
         "mode": snapshot.mode,
         "systemNamespace": snapshot.system_namespace,

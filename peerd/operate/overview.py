@@ -73,6 +73,7 @@ class Basics(Part, frozen=True, kw_only=True):
     ztunnel_accounts: tuple[str, ...] = ()
     resources: dict[str, int] = {}  # how many it serves, by the short names of their types
     memory_bytes: int = 0  # 0: not known
+    shared_services: int | None = None  # None: this peerd is too old to say
 
 
 class Overview(Basics, frozen=True, kw_only=True):

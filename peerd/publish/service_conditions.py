@@ -24,7 +24,7 @@ from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.waypoints import ClosedProblem, RefusedProblem
 from peerd.model.routing import LOSSY, REFUSALS, Effect, Reason
-from peerd.model.service_details import DETAILS, ServiceDetails
+from peerd.model.service_details import DETAILS, Importers, ServiceDetails
 from peerd.publish.call_troubles import UNREADY
 from peerd.publish.conditions import PROBLEM, Condition, false, problem, true
 
@@ -43,6 +43,7 @@ AS_USUAL = "AsUsual"
 BACKEND_CUT_OFF = "BackendCutOff"
 WAITING = "Waiting"
 CLOSED = "Closed"
+_IN_MESH = "InMesh"
 
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
 TIMED_BY_REASON = (ROUTED,)
@@ -76,6 +77,7 @@ def service_conditions(
     *,
     external: bool = False,
     is_new: bool = False,
+    importers: Importers | None = None,
 ) -> tuple[Condition, ...]:
     """Return all conditions of one Service. There are none if it has no global names and no problems.
 
@@ -85,18 +87,20 @@ def service_conditions(
         diagnostics: the problems of the Service.
         external: whether the Service has the type ExternalName.
         is_new: whether the Service has only just got its names.
+        importers: the first clusters that may import the Service.
     """
     conditions: list[Condition] = []
     if names:
         conditions += [
             _federated(cluster, names, diagnostics, external=external),
-            _details(cluster, names),
+            _details(cluster, names, importers),
         ]
     routed = _routed(names)
     if any(name.own for name in names):
         conditions += [
             _conflict(diagnostics),
-            _closed(diagnostics) or _with_window_hint(_reachable(names, routed), names),
+            _closed(diagnostics)
+            or _with_window_hint(_with_export_to(_reachable(names, routed), importers), names),
         ]
     if routed is not None:
         conditions.append(_with_failures(routed, diagnostics))
@@ -175,7 +179,7 @@ def _hosts(names: Iterable[FederatedName]) -> tuple[str, ...]:
     return tuple(sorted({host for name in names for host in (name.host, name.ordinary_host) if host}))
 
 
-def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
+def _details(cluster: str, names: Sequence[FederatedName], importers: Importers | None) -> Condition:
     name = _main(names) or names[0]
     details = ServiceDetails(
         cluster=cluster,
@@ -192,10 +196,25 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         moved_from=dict(name.losses or ()),
         unready=() if name.here or name.called or not name.others else name.unready,
         lossy=tuple(name.lossy),
+        importers=importers,
+        shares={to.cluster: to.route.percent for to in name.unusual if to.route.percent},
+        idle_here=name.idle_here and not name.others,
     )
-    while details.rollouts and len(msgspec.json.encode(details)) > STATUS_MESSAGE_CHARACTERS.value:
-        details = msgspec.structs.replace(details, rollouts=details.rollouts[:-1])  # a cut text is no JSON
-    return true(DETAILS, "Json", msgspec.json.encode(details).decode())
+    text = msgspec.json.encode(details).decode()
+    while len(text) > STATUS_MESSAGE_CHARACTERS.value and (shorter := _shorter(details)):
+        details, text = shorter, msgspec.json.encode(shorter).decode()  # a cut text is no JSON
+    return true(DETAILS, "Json", text)
+
+
+def _shorter(details: ServiceDetails) -> ServiceDetails | None:
+    """Leave out what is missed least. A new peerd needs the rollouts."""
+    replace, importers = msgspec.structs.replace, details.importers
+    if importers is not None:
+        fewer = replace(importers, clusters=importers.clusters[:-1], more=True)
+        return replace(details, importers=fewer if fewer.clusters else None)
+    if details.shares:
+        return replace(details, shares={})
+    return replace(details, rollouts=details.rollouts[:-1]) if details.rollouts else None
 
 
 def _main(names: Sequence[FederatedName]) -> FederatedName | None:
@@ -352,7 +371,17 @@ def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Cond
         return status(REACHABLE, reasons[0], _text(obstacles) + also)
     if bridge is not None:
         return true(REACHABLE, "Bridged", _bridged(bridge))
-    return true(REACHABLE, "InMesh", "other clusters reach all of its Pods")
+    return true(REACHABLE, _IN_MESH, "other clusters reach all of its Pods")
+
+
+def _with_export_to(reachable: Condition, importers: Importers | None) -> Condition:
+    """Say who reaches a Service that is only for chosen clusters."""
+    if reachable.status != "True" or importers is None or not importers.chosen:
+        return reachable
+    who = ", ".join(importers.clusters) + (" and more" if importers.more else "")
+    text = f"export-to lets only {who} reach its Pods" if who else "export-to lets no other cluster reach it"
+    is_all = reachable.reason == _IN_MESH
+    return true(REACHABLE, reachable.reason, text if is_all else f"{reachable.message}; {text}")
 
 
 def _with_window_hint(reachable: Condition, names: Sequence[FederatedName]) -> Condition:

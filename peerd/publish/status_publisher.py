@@ -28,8 +28,10 @@ from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
 from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
+from peerd.model.service_details import Importers
 from peerd.model.troubles import Loss
 from peerd.publish import gateway_conditions as gateways
+from peerd.publish.admitted_clusters import Admitted, ImporterLists
 from peerd.publish.call_watch import CallWatch
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
@@ -38,6 +40,7 @@ from peerd.publish.probe_noise import without_noise
 from peerd.publish.service_conditions import SERVICE_TYPES, export_conditions, service_conditions
 from peerd.publish.service_holds import ServiceHolds
 from peerd.publish.service_news import Status
+from peerd.publish.shared_services import asks_to_share
 from peerd.publish.status_queue import Place, StatusQueue
 
 _T = TypeVar("_T")
@@ -93,7 +96,9 @@ class StatusPublisher:
         self.calls = CallWatch(settings.cluster_id, self._written)
         self._services: dict[str, str] = {}  # by the key of each name
         self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object
+        self._exported: dict[ObjectKey, None] = {}  # the Services that this cluster shares
         self._with_peers: set[ObjectKey] = set()  # the Services that a peer serves too
+        self._importers = ImporterLists(Admitted())
         # The published state.
         self._started: float | None = None
         self._changed: OrderedDict[Place, None] = OrderedDict()
@@ -151,15 +156,59 @@ class StatusPublisher:
             self._holds.note_names(service, names, now)
             self._count(ObjectKey.parse(service))
 
+    def update_admitted(self, admitted: Admitted) -> None:
+        if admitted == self._importers.admitted:
+            return
+        before, self._importers = self._importers, ImporterLists(admitted)
+        for key in self._exported:
+            asked = self._asked_importers(str(key))
+            if asked and before.first(asked) != self._importers.first(asked):
+                self._mark("Service", key)
+
+    def importers(self, key: str) -> Importers | None:
+        """Return all clusters that may import an object of `shared`; None if this cluster keeps it."""
+        asked = self._asked_importers(key)
+        return asked and self._importers.whole(asked)
+
+    def _asked_importers(self, key: str) -> Importers | None:
+        return next((name.importers for name in self._holds.names(key).values() if name.importers), None)
+
     def _written(self, service: str) -> tuple[StatusCondition, ...]:
         value = self._objects["Service"].get(ObjectKey.parse(service))
         return () if value is None else _conditions(value)
 
     def _count(self, service: ObjectKey) -> None:
-        """Keep `_with_peers` up to date for one Service."""
+        """Keep `_exported` and `_with_peers` up to date for one Service."""
         names = self._holds.names(str(service)) if service in self._objects["Service"] else {}
         has_peers = any(name.others for name in names.values())
         (self._with_peers.add if has_peers else self._with_peers.discard)(service)
+        if any(name.own for name in names.values()):
+            self._exported[service] = None
+        else:
+            self._exported.pop(service, None)
+
+    @property
+    def exported(self) -> int:
+        """How many Services this cluster shares now, whatever their written statuses say."""
+        return len(self._exported)
+
+    def shared(self) -> set[str]:
+        """Return the keys of our Services that any cluster shares or should share, and of shared entries."""
+        services = self._objects["Service"]
+        labelled = {str(key) for key, value in services.items() if asks_to_share(value.metadata.labels)}
+        entries = {key for key in self._services.values() if self._is_entry(key)}
+        return labelled | entries | set(map(str, self._with_peers.union(self._exported)))
+
+    def current(self, key: str) -> tuple[str, tuple[Condition, ...]]:
+        """Return the kind of an object of `shared`, and the conditions that it would get now."""
+        if self._is_entry(key):
+            names = [msgspec.structs.replace(each, own=True) for each in self._holds.names(key).values()]
+            return "ServiceEntry", service_conditions(self._cluster, names, ())
+        value = self._objects["Service"].get(ObjectKey.parse(key))
+        return "Service", () if value is None else self._service(value, self._clock.monotonic())
+
+    def _is_entry(self, key: str) -> bool:
+        return any(name.importers and not name.own for name in self._holds.names(key).values())
 
     @property
     def is_large_mesh(self) -> bool:
@@ -301,7 +350,11 @@ class StatusPublisher:
         external = isinstance(value, Service) and value.spec.type == "ExternalName"
         problems = self._diagnostics.get(f"Service/{name}", {}).values()
         is_new = now < self._holds.new_until(name)
-        return service_conditions(self._cluster, names, problems, external=external, is_new=is_new)
+        asked = self._asked_importers(name)
+        importers = asked and self._importers.first(asked)
+        return service_conditions(
+            self._cluster, names, problems, external=external, is_new=is_new, importers=importers
+        )
 
     def _remote_status(self, gateway: Gateway, now: float) -> dict[str, Any]:
         key, peer, path = gateway.key, self._peer(gateway.key), self._path(gateway.key)

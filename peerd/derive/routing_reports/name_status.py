@@ -12,10 +12,13 @@ from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.limits import STATUS_NAMES
-from peerd.model.federation import FederatedName, FederatedService, RouteStatus
+from peerd.model.audience import EVERYBODY
+from peerd.model.federation import FederatedName, FederatedService, FederationScope, RouteStatus
 from peerd.model.routing import ClusterRoute, Effect, Reason, effect_of
+from peerd.model.service_details import Importers
 
 _NO_ROUTES = RouteStatus()
+_FOR_ALL = {only: Importers((EVERYBODY,), segment_only=only) for only in (False, True)}
 
 
 class NameStatus:
@@ -43,6 +46,7 @@ class NameStatus:
         self._scoped = given.global_services.scoped
         self._scope = IstiodScope(given)
         self._backends = backends
+        self._audiences = tables.exports.audiences
         self._rollouts = given.global_services.rollouts
         self._grants = tables.past.grants if self._mode.has_istiod else None
         self._unusual = routes
@@ -94,6 +98,7 @@ class NameStatus:
             others=len(clusters),
             obstacles=(ctx.get(self._obstacles, service) or ()) if own else (),
             bridge=ctx.get(self._bridges, service) if own else None,
+            importers=self._importers(ctx, service) if any(not to.peer for to in definitions) else None,
             mode=self._mode,
             only_asked_names=self._only_asked_names,
             is_local=first.host == self._local_host(first.name, first.namespace),
@@ -113,6 +118,16 @@ class NameStatus:
             unready=tuple(sorted(unready)),
             has_sidecars=any(offer.sidecars for offer in offers.values()),
         )
+
+    def _importers(self, ctx: Context, service: str) -> Importers | None:
+        scoped = None if is_narrow(service) else ctx.get(self._scoped, service)
+        if scoped is None or scoped.definition is None:
+            return None
+        audience = self._audiences.of(ctx, scoped)
+        segment_only = scoped.definition.scope is FederationScope.SEGMENT
+        if audience is None:
+            return _FOR_ALL[segment_only]
+        return Importers(audience.names, chosen=True, segment_only=segment_only)
 
     def _idle_offers(
         self, ctx: Context, service: str, routes: list[ClusterRoute]

@@ -55,10 +55,11 @@ class Section(Record, frozen=True):
 
 
 class Report(Record, frozen=True):
-    """All results. `now` is when the facts were read."""
+    """All results. `now` is when the facts were read. A finding of the level `threshold` is a failure."""
 
     sections: tuple[Section, ...]
     now: float
+    threshold: Level = Level.ERROR
 
     def count(self, level: Level) -> int:
         return sum(
@@ -70,14 +71,15 @@ class Report(Record, frozen=True):
 
     @property
     def exit_code(self) -> int:
-        return FINDINGS if self.count(Level.ERROR) else NOT_ASKED if self.not_asked else 0
+        fails = self.count(Level.ERROR) or self.count(self.threshold)
+        return FINDINGS if fails else NOT_ASKED if self.not_asked else 0
 
     @property
     def not_asked(self) -> bool:
         return any(section.problem for section in self.sections)
 
 
-def run(mesh: Mesh, wanted: Collection[str]) -> Report:
+def run(mesh: Mesh, wanted: Collection[str], threshold: Level = Level.ERROR) -> Report:
     sections = [_cluster(here, mesh, wanted) for here in mesh.clusters]
     results: list[Result] = []
     for check in _wanted(MESH_CHECKS, mesh, wanted):
@@ -85,7 +87,7 @@ def run(mesh: Mesh, wanted: Collection[str]) -> Report:
             results += (Result(check, line) for line in check.run(replace(mesh, clusters=asked)))
     if results:
         sections.append(Section("all", _ALL, tuple(results), is_cluster=False))
-    return Report(tuple(sections), mesh.clusters[0].now)
+    return Report(tuple(sections), mesh.clusters[0].now, threshold)
 
 
 def merged(report: Report, *, only_problems: bool) -> Report:

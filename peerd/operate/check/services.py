@@ -13,7 +13,6 @@ from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE
 from peerd.model.mode import RunMode
 from peerd.model.printable import some
-from peerd.model.problems.catalogue import AREAS
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import LOSSY
@@ -21,6 +20,7 @@ from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.check.missing_links import with_missing_links
 from peerd.operate.check.problems import finding_of
+from peerd.operate.overview import BASICS
 from peerd.operate.trees import Tree, conditions, key_of, label
 from peerd.publish.conditions import PROBLEM
 from peerd.publish.service_conditions import (
@@ -33,18 +33,16 @@ from peerd.publish.service_conditions import (
     WAITING,
     condition_of,
 )
+from peerd.publish.shared_services import BAD_STATUS, level_of
 
-_CONDITIONS = {
-    CONFLICT: ("True", "the service, with the oldest Service's values"),
-    REACHABLE: ("False", ""),
-    ROUTED: ("False", ""),
-    TAKEOVER: ("False", "its global name"),
-    PROBLEM: ("True", ""),
+_WORKS = {
+    CONFLICT: "the service, with the oldest Service's values",
+    REACHABLE: "",
+    ROUTED: "",
+    TAKEOVER: "its global name",
+    PROBLEM: "",
 }
-"""For each condition type: the status that shows a problem, and what still works."""
-
-_LEVELS = {each.reason: each.severity for each in AREAS[ReachProblem]} | {"NotAsMeant": Level.WARNING}
-"""The severity for a condition's reason. All other reasons are errors."""
+"""For each type of condition, what still works while it shows a problem."""
 
 
 def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
@@ -58,14 +56,16 @@ def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = with_missing_links(findings, here, mesh)
     if here.mode is RunMode.ADDON:
         findings += _forgotten_labels(here, mesh)
-    if not shared and not findings:
+    # The conditions of new Services come late. This count also has those that only peers share.
+    count = len(shared) + max(0, shared_count(here) - len(exported(here)))
+    if not count and not findings:
         place = shlex.join(("--namespace", "NAMESPACE", "--context", here.context))
         fix = f"kubectl label service NAME {SHARING_LABEL} {place}"
         yield only(Level.INFO, "no service is shared with other clusters yet", fix=fix)
         return
     names = Finding(
         Level.OK,
-        f"global services: {len(shared)}",
+        f"global services: {count}",
         details=tuple(conditions(tree)[FEDERATED]["message"] for tree in shared),
     )
     yield line_of((names, *findings), f"{names.text}; none has a problem")
@@ -103,7 +103,7 @@ def _service(
     A condition says since when a problem lasts. If peerd cannot be asked, it is all that is known.
     """
     by_type, name = conditions(tree), f"Service/{key_of(tree)}"
-    for kind, (bad, works) in _CONDITIONS.items():
+    for kind, works in _WORKS.items():
         condition = by_type.get(kind)
         # The check `calls` reports NO_WAY and LOSSY. If there is REACHABLE, it says more than ROUTED.
         if (
@@ -112,11 +112,11 @@ def _service(
             or (kind == ROUTED and REACHABLE in by_type)
         ):
             continue
-        if condition["status"] != bad and condition["reason"] != WAITING:
+        if condition["status"] != BAD_STATUS[kind] and condition["reason"] != WAITING:
             continue
         has_name = here.has_global_names and not details_of(tree).no_global_names
         still = "calls within this cluster" if kind == TAKEOVER and not has_name else works
-        level = _LEVELS.get(condition["reason"], Level.ERROR)
+        level = level_of(condition["reason"])
         reported = [*map(finding_of, problems.get((name, kind), ()))]
         # A further problem does not change the condition's time, so only the oldest of them began then.
         since = condition["lastTransitionTime"] if len(reported) <= 1 else ""
@@ -155,6 +155,12 @@ def _forgotten_labels(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
                 reason=f"if you mean that, label it {ISTIO_GLOBAL}=false",
                 works="calls within this cluster",
             )
+
+
+def shared_count(here: ClusterFacts) -> int:
+    """Return how many Services a cluster shares: now, if peerd says so; raises UnknownError."""
+    told = [page.shared_services for page in here.pages(BASICS) if page.shared_services is not None]
+    return max(told) if told else len(exported(here))
 
 
 def exported(here: ClusterFacts) -> list[Tree]:

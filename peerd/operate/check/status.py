@@ -7,13 +7,15 @@ from peerd.model.diagnostic import Level
 from peerd.model.keys import DRAINING_WEIGHT
 from peerd.model.printable import columns, some
 from peerd.model.problems.checks import CheckProblem
+from peerd.model.record import Record
+from peerd.model.routing import PathQuality
 from peerd.operate.check.calls import worst_first
 from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.conditions_only import is_asked, is_down, why_conditions_may_be_stale, why_not_asked
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding
 from peerd.operate.check.report import Report, Section, merged, total
-from peerd.operate.check.services import exported
+from peerd.operate.check.services import shared_count
 from peerd.operate.clusters import peerd_command
 from peerd.operate.control_plane import emergency_stop
 from peerd.operate.errors import FINDINGS, NOT_ASKED
@@ -23,12 +25,12 @@ from peerd.operate.times import age, moment, seconds_of
 from peerd.operate.trees import annotation, conditions
 from peerd.publish.conditions import ACCEPTED, CONNECTED, DATA_PLANE
 from peerd.publish.gateway_conditions import drained_in
+from peerd.publish.shared_services import VERDICTS
 
 _MOST_PEERS, _MOST_PROBLEMS, _MOST_COMMANDS, _VERSION_WIDTH = 8, 5, 3, 30
 _VERSIONS = {"": "unknown", "0.1.0": "before 0.5.0"}  # the first four releases all say 0.1.0
 _COLUMNS = ("PEER", "HEALTH", "LINK", "SERVICES", "VERSION", "RTT", "LOSS")
-_HEALTH = {Level.ERROR: "error", Level.WARNING: "warning", Level.UNKNOWN: "not known"}
-_VERDICTS = {
+_SENTENCES = {
     0: "The mesh is well",
     FINDINGS: "The mesh is not well",
     NOT_ASKED: "The mesh's state is not known",
@@ -42,9 +44,21 @@ _FIRST_STEPS = ("peers", "services")
 """The checks whose hints lead to the first call."""
 
 
+class PeerStatus(Record, frozen=True, rename="camel"):
+    """One link, for the table and for docs/reference/json.md."""
+
+    name: str
+    health: str
+    drained_percent: int
+    link: str
+    services: int | None
+    peerd_version: str
+    path: PathQuality | None
+
+
 def exit_code(mesh: Mesh, report: Report) -> int:
     """Return that of `check`, but never call a mesh well about which nothing current is known."""
-    return report.exit_code or (NOT_ASKED if any(map(_why_unknown, mesh.clusters)) else 0)
+    return report.exit_code or (NOT_ASKED if any(map(why_unknown, mesh.clusters)) else 0)
 
 
 def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[str]:
@@ -55,18 +69,18 @@ def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[s
     yield from _listed(of_calls, report.now)
     for here, section in zip(mesh.clusters, report.sections, strict=False):
         yield _heading(here)
-        if not (here.problem or here.awaits_join or is_asked(here)) and (why := _why_unknown(here)):
+        if not (here.problem or here.awaits_join or is_asked(here)) and (why := why_unknown(here)):
             yield f"  Its conditions give no verdict: {why}"
         if is_down(here) and not here.awaits_join:
             yield f"  No call fails over; {emergency_stop(here.objects.get('peerd deployments', ()))}"
         with suppress(UnknownError):
-            yield from _peers(here, mesh, section)
+            yield from _table(peers(here, mesh, section))
     yield ""
     yield from _listed(_problems(shown, set(IDS) - {_CALLS}))
-    verdict = "The mesh works, but needs a look" if problems and not code else _VERDICTS[code]
+    verdict = "The mesh works, but needs a look" if problems and not code else _SENTENCES[code]
     if not code and any(finding.code == CheckProblem.CallsHaveNoEndpoint.code for _, finding in of_calls):
         verdict = "Some names have no endpoint"
-    unasked = [here for here in mesh.clusters if not is_asked(here) and not _why_unknown(here)]
+    unasked = [here for here in mesh.clusters if not is_asked(here) and not why_unknown(here)]
     yield f"{verdict}: {total(shown, with_unknown=not unasked)}."
     if unasked:
         yield from _not_checked(unasked)
@@ -108,7 +122,7 @@ def _not_checked(clusters: Sequence[ClusterFacts]) -> Iterator[str]:
         yield f"Not read: {', '.join(unread)}."
 
 
-def _why_unknown(here: ClusterFacts) -> str:
+def why_unknown(here: ClusterFacts) -> str:
     """Return why neither peerd nor its conditions tell the cluster's links and problems, or ""."""
     if here.problem or is_asked(here):
         return here.problem
@@ -133,72 +147,90 @@ def _is_unsettled(link: Link) -> bool:
 def _heading(here: ClusterFacts) -> str:
     if here.awaits_join:
         return f"{here.name}: runs Istio, and has not joined"
-    if _why_unknown(here):
+    if why_unknown(here):
         return f"{here.name}: {here.problem or why_not_asked(here)}"
-    facts = [f"peerd {_own_version(here)} in mode {here.mode}" if is_asked(here) else "peerd runs"]
+    facts = [f"peerd {own_version(here)} in mode {here.mode}" if is_asked(here) else "peerd runs"]
     with suppress(UnknownError):
-        facts.append(f"shared Services: {len(exported(here))}")
+        facts.append(f"shared Services: {shared_count(here)}")
     with suppress(UnknownError):
         weights = {annotation(tree, DRAINING_WEIGHT.name) for tree in here.gateways} - {"", "0"}
         facts += (f"drained with the weight {weight}" for weight in sorted(weights))
     return f"{here.name}: {'; '.join(facts)}"
 
 
-def _peers(here: ClusterFacts, mesh: Mesh, section: Section) -> Iterator[str]:
-    """Yield the table of links, the worst first."""
-    by_conditions = not is_asked(here) and not _why_unknown(here)
+def peers(here: ClusterFacts, mesh: Mesh, section: Section) -> list[PeerStatus]:
+    """Return the links of a cluster, the worst first; raises UnknownError."""
+    by_conditions = not is_asked(here) and not why_unknown(here)
     worst = {link.object: Level.OK for link in here.links}
     for finding in (finding for result in section.results for finding in result.line.findings):
         if finding.object in worst and not (by_conditions and finding.level is Level.UNKNOWN):
             worst[finding.object] = max(worst[finding.object], finding.level)
-    links = sorted(here.links, key=lambda link: (worst[link.object], bool(_drain(link))), reverse=True)
+    return [
+        PeerStatus(
+            name=link.peer,
+            health=VERDICTS.get(worst[link.object], "ok"),
+            drained_percent=_drained(link),
+            link=_written_state(link) if by_conditions else _state(link),
+            services=max((row.services for row in link.rows.values()), default=None),
+            peerd_version=_peer_version(link, mesh),
+            path=_worst_path(link),
+        )
+        for link in sorted(here.links, key=lambda to: (worst[to.object], bool(_drained(to))), reverse=True)
+    ]
+
+
+def _table(links: Sequence[PeerStatus]) -> Iterator[str]:
     rows = [
         (
-            link.peer,
-            ", ".join(filter(None, (_HEALTH.get(worst[link.object]), _drain(link)))) or "ok",
-            _written_state(link) if by_conditions else _state(link),
-            str(max((row.services for row in link.rows.values()), default="-")),
-            _peer_version(link, mesh),
-            *_figures(link),
+            each.name,
+            _health(each),
+            each.link or "-",
+            "-" if each.services is None else str(each.services),
+            each.peerd_version,
+            *(each.path.texts if each.path else ("-", "-")),
         )
-        for link in links[:_MOST_PEERS]
+        for each in links[:_MOST_PEERS]
     ]
     if rows:
         yield from (f"  {line}" for line in columns([_COLUMNS, *rows], 3))
     if rest := links[_MOST_PEERS:]:
-        versions = sorted({_peer_version(link, mesh) for link in rest})
-        yield f"  and {len(rest)} more, with version {some(versions)}"
+        yield f"  and {len(rest)} more, with version {some(sorted({each.peerd_version for each in rest}))}"
 
 
-def _drain(link: Link) -> str:
-    """Return words for a drained peer, or "". Without peerd's answer, only the link's condition tells."""
+def _health(peer: PeerStatus) -> str:
+    health = {"ok": "", "unknown": "not known"}.get(peer.health, peer.health)
+    drain = {0: "", 100: "drained"}.get(peer.drained_percent, f"drained {peer.drained_percent} %")
+    return ", ".join(filter(None, (health, drain))) or "ok"
+
+
+def _drained(link: Link) -> int:
+    """Return the percentage by which a peer is drained. Without peerd's answer, only a condition tells."""
     written = drained_in(conditions(link.tree).get(CONNECTED, {}).get("message", ""))
-    percent = max((row.draining for row in link.rows.values()), default=written)
-    return {0: "", 100: "drained"}.get(percent, f"drained {percent} %")
+    return max((row.draining for row in link.rows.values()), default=written)
 
 
-def _figures(link: Link) -> tuple[str, str]:
+def _worst_path(link: Link) -> PathQuality | None:
     """Return the round trip and the loss, as the replica with the worst path measures them."""
     measured = [row.quality for row in link.rows.values() if row.quality]
-    return max(measured, key=lambda path: (path.loss, path.round_trip)).texts if measured else ("-", "-")
+    return max(measured, key=lambda path: (path.loss, path.round_trip), default=None)
 
 
 def _state(link: Link) -> str:
-    return ", ".join(sorted({row.state for row in link.rows.values()})) or "-"
+    return ", ".join(sorted({row.state for row in link.rows.values()}))
 
 
 def _written_state(link: Link) -> str:
-    return str(conditions(link.tree).get(CONNECTED, {}).get("reason") or "-").lower()
+    return str(conditions(link.tree).get(CONNECTED, {}).get("reason") or "").lower()
 
 
 def _peer_version(link: Link, mesh: Mesh) -> str:
     """Return what the peer has told. An older peerd does not pass that on, so then ask the peer's context."""
     told = {row.version for row in link.rows.values()} - {""}
     peer = None if told else mesh.find(link.cluster)
-    return _own_version(peer) if peer else _versions(told)
+    return own_version(peer) if peer else _versions(told)
 
 
-def _own_version(here: ClusterFacts) -> str:
+def own_version(here: ClusterFacts) -> str:
     try:
         return _versions({page.version for page in here.pages(BASICS)})
     except UnknownError:
