@@ -3,7 +3,6 @@
 import json
 import re
 import time
-from base64 import b64decode, b64encode
 from contextlib import ExitStack
 
 import pytest
@@ -12,11 +11,11 @@ import yaml
 from tests.real.clusters import GATEWAYS, SYSTEM, at_once, until
 from tests.real.empty import helm
 from tests.real.joined.argo_cd import applications, central_argo_cd, needs_argo_cd
+from tests.real.joined.by_hand import add_root, restart_proxies
 from tests.real.joined.later import expect_new_service, ten_and_ten
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import LOCAL, ROOT, istiod
 from tests.real.operators import NAMES, NEW_IMAGE
-from tests.real.pods import named
 from tests.support.rigs.documented import blocks, commands
 
 pytestmark = pytest.mark.timeout(1500)
@@ -107,34 +106,13 @@ def _do_by_hand(cluster, text, undo):
     """Do what the file's comments say."""
     comments = "".join(line[2:] for line in text.splitlines(keepends=True) if line.startswith("# "))
     (root,) = re.findall(r"-----BEGIN.*?END CERTIFICATE-----\n", comments, re.DOTALL)
-    secret = cluster.get("secret", "cacerts", SYSTEM)
-    data = (secret or cluster.get("secret", "istio-ca-secret", SYSTEM))["data"]
-    if not secret:
-        data = {key: data[key] for key in ("ca-cert.pem", "ca-key.pem")}
-        data |= {"cert-chain.pem": "", "root-cert.pem": data["ca-cert.pem"]}
-        cluster.apply(named("v1", "Secret", "cacerts", None, SYSTEM) | {"data": data})
-
-    def trust(more):
-        roots = b64encode(b64decode(data["root-cert.pem"]) + more.encode()).decode()
-        cluster.kubectl(
-            "patch", "secret/cacerts", "-p", json.dumps({"data": {"root-cert.pem": roots}}), namespace=SYSTEM
-        )
-
-    trust(root)
-    undo.callback(trust, "")
+    add_root(cluster, root, undo)
     if flags := re.findall(r"^  ([A-Z_]+): '(\w+)'$", comments, re.MULTILINE):
         cluster.kubectl("set", "env", "deployment/istiod", *map("=".join, flags), namespace=SYSTEM)
         cluster.settle(istiod(cluster))
     else:
         cluster.roll_out(istiod(cluster))
-    until(
-        lambda: root in cluster.get("configmap", "istio-ca-root-cert", SYSTEM)["data"]["root-cert.pem"],
-        "istiod has the root",
-    )
-    at_once(
-        cluster.roll_out,
-        [cluster.ztunnel(), *cluster.items("deployments", "--selector=gateway.istio.io/managed")],
-    )
+    restart_proxies(cluster, root)
 
 
 def test_two_clusters_join_from_generated_files_alone(apart, tmp_path):

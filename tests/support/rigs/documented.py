@@ -77,6 +77,17 @@ RUN_BY = {
         ("docs/start/join-from-git.md", heading): "tests/real/joined/test_without_shared_access.py"
         for heading in ("Generate the files", "With a central Argo CD", "Remove peerd")
     },
+    **{
+        ("docs/start/join-with-helm.md", heading): "tests/real/joined/test_helm_alone.py"
+        for heading in (
+            "Give istiod its flags",
+            "Install with Helm",
+            "Add the links",
+            "Install with kustomize",
+            "Let peerd write the files",
+            "Remove peerd",
+        )
+    },
     ("docs/start/replace-remote-secrets.md", "Move the first cluster"): "tests/real/test_join.py",
     ("docs/start/replace-remote-secrets.md", "Move the next cluster"): "tests/real/test_join.py",
     ("docs/start/replace-remote-secrets.md", "Go back"): "tests/real/test_join.py",
