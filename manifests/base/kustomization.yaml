@@ -11,7 +11,7 @@ resources:
   - rolebinding.yaml
   - gateways-role.yaml
   - gateways-rolebinding.yaml
-  - rights.yaml  # its match condition names peerd's namespace
+  - rights.yaml  # these policies name peerd's namespace, and the images of gateways
   - mesh-config.yaml
   - succession.yaml
   - resource-quota.yaml

@@ -2,6 +2,331 @@
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: peerd-istio-system-gateway-objects
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  matchConditions:
+  - name: by-peerd
+    expression: request.userInfo.username == "system:serviceaccount:istio-system:peerd"
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ''
+      - policy
+      - autoscaling
+      apiVersions:
+      - '*'
+      resources:
+      - services
+      - poddisruptionbudgets
+      - horizontalpodautoscalers
+      operations:
+      - CREATE
+      - UPDATE
+  validations:
+  - message: a gateway's Service selects only that gateway, and has no externalIPs and no external name; remove
+      them
+    reason: Forbidden
+    expression: request.kind.kind != "Service" || (object.spec.?selector.orValue({}).map(key, key) == ["gateway.networking.k8s.io/gateway-name"]
+      && object.spec.type != "ExternalName" && object.spec.?externalIPs == oldObject.?spec.?externalIPs)
+  - message: a gateway's PodDisruptionBudget selects only that gateway
+    reason: Forbidden
+    expression: 'request.kind.kind != "PodDisruptionBudget" || object.spec.?selector.orValue({}) == {"matchLabels":
+      {"gateway.networking.k8s.io/gateway-name": object.metadata.name}}'
+  - message: a gateway's autoscaler scales only that gateway
+    reason: Forbidden
+    expression: request.kind.kind != "HorizontalPodAutoscaler" || (object.spec.scaleTargetRef.kind == "Deployment"
+      && object.spec.scaleTargetRef.name == object.metadata.name)
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: peerd-istio-system-gateway-accounts
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  matchConditions:
+  - name: by-peerd
+    expression: request.userInfo.username == "system:serviceaccount:istio-system:peerd"
+  paramKind:
+    apiVersion: v1
+    kind: ServiceAccount
+  matchConstraints:
+    objectSelector:
+      matchLabels:
+        peerd.io/generated: 'true'
+    resourceRules:
+    - apiGroups:
+      - apps
+      - autoscaling
+      apiVersions:
+      - '*'
+      resources:
+      - deployments
+      - horizontalpodautoscalers
+      operations:
+      - CREATE
+      - UPDATE
+  validations:
+  - message: a gateway needs an account of its own
+    messageExpression: '"a gateway needs an account of its own, but peerd has not made " + params.metadata.name
+      + "; name a new one in the Gateway''s annotation gateway.istio.io/service-account"'
+    reason: Forbidden
+    expression: request.kind.kind != "Deployment" || object.spec.template.spec.?serviceAccountName.orValue("") !=
+      params.metadata.name || (oldObject != null && oldObject.spec.template.spec.?serviceAccountName.orValue("")
+      == params.metadata.name)
+  - message: a gateway with an autoscaler may not have the name of another program's account; rename the Gateway
+    reason: Forbidden
+    expression: request.kind.kind == "Deployment" || oldObject != null || object.metadata.name != params.metadata.name
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: peerd-istio-system-gateway-selectors
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  matchConditions:
+  - name: by-peerd
+    expression: request.userInfo.username == "system:serviceaccount:istio-system:peerd"
+  paramKind:
+    apiVersion: v1
+    kind: Service
+  matchConstraints:
+    objectSelector:
+      matchLabels:
+        peerd.io/generated: 'true'
+    resourceRules:
+    - apiGroups:
+      - ''
+      - apps
+      - policy
+      - autoscaling
+      apiVersions:
+      - '*'
+      resources:
+      - deployments
+      - services
+      - poddisruptionbudgets
+      - horizontalpodautoscalers
+      operations:
+      - CREATE
+      - UPDATE
+  variables:
+  - name: selector
+    expression: params.spec.?selector.orValue({})
+  - name: selects
+    expression: '[object, oldObject].map(each, each != null && variables.selector.size() > 0 && [request.kind.kind
+      == "Deployment" ? each.spec.template.metadata.?labels.orValue({}) : request.kind.kind == "Service" ? each.spec.?selector.orValue({})
+      : each.spec.?selector.?matchLabels.orValue({})] .all(labels, variables.selector.all(key, key in labels &&
+      labels[key] == variables.selector[key])))'
+  - name: isForGateway
+    expression: '"gateway.networking.k8s.io/gateway-name" in variables.selector && !has(params.metadata.ownerReferences)'
+  validations:
+  - message: a gateway may not have the labels that another program's Service selects
+    messageExpression: '"a gateway may not have the labels that Service " + params.metadata.name + " selects; change
+      the Gateway''s" + " name or labels, or if that Service is meant for the gateway, add gateway.networking.k8s.io/gateway-name
+      to its selector"'
+    reason: Forbidden
+    expression: '!variables.selects[0] || variables.selects[1] || variables.isForGateway'
+  - message: a gateway with an autoscaler may not have the name of another program's Service; rename the Gateway
+    reason: Forbidden
+    expression: request.kind.kind != "HorizontalPodAutoscaler" || oldObject != null || object.metadata.name != params.metadata.name
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: peerd-istio-system-gateway-pods
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  matchConditions:
+  - name: by-peerd
+    expression: request.userInfo.username == "system:serviceaccount:istio-system:peerd"
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - apps
+      apiVersions:
+      - '*'
+      resources:
+      - deployments
+      operations:
+      - CREATE
+      - UPDATE
+  variables:
+  - name: image
+    expression: '"peerd:0.12.0"'
+  - name: envoyImage
+    expression: '"docker.io/envoyproxy/envoy:distroless-v1.40.2"'
+  - name: pod
+    expression: object.spec.template.spec
+  - name: account
+    expression: variables.pod.?serviceAccountName.orValue("default")
+  - name: labels
+    expression: object.spec.template.metadata.?labels.orValue({})
+  - name: containers
+    expression: variables.pod.containers + variables.pod.?initContainers.orValue([])
+  - name: contexts
+    expression: variables.containers.map(each, each.?securityContext.orValue({}))
+  - name: revisions
+    expression: variables.containers[variables.containers.size() - 1].?args.orValue([]).filter(word, word.startsWith("--xds="))
+      .map(word, word.split(".")[0].replace("--xds=istiod", "").replace("--xds=peerd", ""))
+  - name: isOfOtherRevision
+    expression: variables.revisions.size() == 1 && "peerd" + variables.revisions[0] != "peerd" && authorizer.group("").resource("secrets").namespace("istio-system")
+      .name("peerd-succession" + variables.revisions[0]).check("patch").allowed()
+  - name: otherImages
+    expression: 'variables.containers.filter(each, each.image != (each.name == "envoy" ? variables.envoyImage :
+      variables.image))'
+  - name: otherFields
+    expression: variables.pod.filter(key, !(key in ["affinity", "automountServiceAccountToken", "containers", "dnsConfig",
+      "dnsPolicy", "enableServiceLinks", "imagePullSecrets", "initContainers", "nodeSelector", "preemptionPolicy",
+      "priorityClassName", "restartPolicy", "runtimeClassName", "schedulerName", "securityContext", "serviceAccount",
+      "serviceAccountName", "terminationGracePeriodSeconds", "tolerations", "topologySpreadConstraints", "volumes"]))
+  validations:
+  - message: a gateway's Pod has only the fields that its parameters may set
+    messageExpression: '"a gateway''s Pod may not have the field " + variables.otherFields[0] + "; remove it, or
+      exempt the Deployment from the webhook that adds it"'
+    reason: Forbidden
+    expression: variables.otherFields.size() == 0
+  - message: a gateway has only the containers envoy, companion and identity; remove the others from its Deployment
+    reason: Forbidden
+    expression: variables.containers.all(each, each.name in ["envoy", "companion", "identity"])
+  - message: a gateway runs only the images of the chart peerd
+    messageExpression: '"a gateway runs only " + variables.image + " and " + variables.envoyImage + ", not " + variables.otherImages[0].image
+      + "; set the values image and settings.envoy-image of the chart peerd to the names that are to run"'
+    reason: Forbidden
+    expression: variables.otherImages.size() == 0 || variables.isOfOtherRevision
+  - message: a gateway runs only Envoy and `peerd gateway`, with their usual arguments
+    reason: Forbidden
+    expression: 'variables.containers.all(each, each.name == "envoy" ? each.?command.orValue([]) == ["envoy"] &&
+      each.?workingDir.orValue("") == "/var/run/peerd-gateway" && each.?args.orValue([]).all(word, word.matches("^([0-9]+|-c|envoy[.]json|immediate|warning|--(disable-hot-restart|drain-time-s|drain-strategy|file-flush-interval-msec|log-level|concurrency))$"))
+      : !has(each.command) && !has(each.workingDir) && each.?args.orValue([""])[0] == "gateway" && each.args.all(word,
+      word in ["gateway", "--once", "--dir=/var/run/peerd-gateway", "--roots=/var/run/secrets/istio/root-cert.pem",
+      "--token=/var/run/secrets/tokens/istio-token"] || word.matches("^--(xds|peers)=(istiod|peerd)(-[-a-z0-9]+)?[.]istio-system[.]svc:1501[36]$")
+      || word.matches("^--(gateway|account|ca|trust-domain|system-namespace|peerd-account|cluster-id|pod|ip|drain-notice-seconds|drain-seconds|log-format)=")))'
+  - message: a gateway's containers have no further probes, hooks, host ports, devices or envFrom; remove them from
+      its Deployment
+    reason: Forbidden
+    expression: variables.containers.all(each, each.all(key, key in ["args", "command", "env", "image", "imagePullPolicy",
+      "lifecycle", "name", "ports", "readinessProbe", "resources", "securityContext", "terminationMessagePath",
+      "terminationMessagePolicy", "volumeMounts", "workingDir"]) && each.terminationMessagePath == "/dev/termination-log"
+      && each.?ports.orValue([]).all(port, !has(port.hostPort)) && each.?lifecycle.orValue({}).all(hook, hook ==
+      "preStop" && has(each.lifecycle.preStop.sleep)) && (!has(each.readinessProbe) || (has(each.readinessProbe.httpGet)
+      && !has(each.readinessProbe.httpGet.host))))
+  - message: a gateway's variables come from no Secret or ConfigMap, and load no other code; remove them from its
+      Deployment
+    reason: Forbidden
+    expression: variables.containers.all(each, each.?env.orValue([]).all(variable, variable.?valueFrom.orValue({}).all(source,
+      source in ["fieldRef", "resourceFieldRef"]) && !variable.name.matches("^(LD_|PYTHON|OPENSSL_|GCONV_|PATH$|HOME$|PEERD_GATEWAY_ENVOY)|=")))
+  - message: a gateway mounts only an emptyDir, its token for istio-ca and the ConfigMap istio-ca-root-cert; remove
+      other volumes from its Deployment
+    reason: Forbidden
+    expression: variables.pod.?volumes.orValue([]).all(each, has(each.emptyDir) || each.?configMap.?name.orValue("")
+      == "istio-ca-root-cert" || (has(each.projected) && each.projected.sources.all(source, source.?serviceAccountToken.?audience.orValue("")
+      == "istio-ca"))) && variables.containers.all(each, each.?volumeMounts.orValue([]).all(mount, mount.mountPath
+      in ["/var/run/secrets/tokens", "/var/run/secrets/istio"] || (mount.mountPath == "/var/run/peerd-gateway" &&
+      variables.pod.volumes.exists(volume, volume.name == mount.name && has(volume.emptyDir)))))
+  - message: a gateway runs without root, privileges and capabilities, and with seccomp and AppArmor
+    reason: Forbidden
+    expression: variables.pod.securityContext.?runAsNonRoot.orValue(false) && has(variables.pod.securityContext.seccompProfile)
+      && (variables.contexts + [variables.pod.securityContext]).all(each, each.all(key, key in ["allowPrivilegeEscalation",
+      "capabilities", "fsGroup", "fsGroupChangePolicy", "privileged", "readOnlyRootFilesystem", "runAsGroup", "runAsNonRoot",
+      "runAsUser", "seccompProfile"]) && each.?runAsNonRoot.orValue(true) && each.?runAsUser.orValue(1) != 0 &&
+      !each.?privileged.orValue(false) && each.?seccompProfile.?type.orValue("") != "Unconfined") && variables.contexts.all(each,
+      !each.?allowPrivilegeEscalation.orValue(true) && each.?readOnlyRootFilesystem.orValue(false) && "ALL" in each.?capabilities.?drop.orValue([])
+      && !has(each.capabilities.add)) && object.spec.template.metadata.?annotations.orValue({}).all(key, !key.startsWith("container.apparmor.")
+      || object.spec.template.metadata.annotations[key] != "unconfined")
+  - message: a gateway may not have the account of istiod, a ztunnel or peerd; name another in the Gateway's annotation
+      gateway.istio.io/service-account
+    reason: Forbidden
+    expression: '!(variables.account in ["default","peerd"] || variables.account.matches("^(istiod|ztunnel)(-|$)"))'
+  - message: a gateway's Pod gets no token for the API server; use the chart and the image of the same release
+    reason: Forbidden
+    expression: '!variables.pod.?automountServiceAccountToken.orValue(variables.account != "istio-eastwest")'
+  - message: a gateway's Pods get no sidecar, and not the labels of istiod, a ztunnel or peerd; remove these from
+      the Gateway and its parameters
+    reason: Forbidden
+    expression: 'object.spec.selector == {"matchLabels": {"gateway.networking.k8s.io/gateway-name": object.metadata.name}}
+      && variables.labels[?"sidecar.istio.io/inject"].orValue("") == "false" && ["app", "istio"].all(key, !(variables.labels[?key].orValue("")
+      in ["istiod", "pilot", "ztunnel"])) && !(variables.labels[?"app.kubernetes.io/name"].orValue("") == "peerd"
+      && variables.labels[?"app.kubernetes.io/instance"].orValue("").matches("^peerd(-|$)"))'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: peerd-istio-system-own-objects
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  matchConditions:
+  - name: by-peerd
+    expression: request.userInfo.username == "system:serviceaccount:istio-system:peerd"
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ''
+      - apps
+      - policy
+      - autoscaling
+      - networking.istio.io
+      - multicluster.x-k8s.io
+      apiVersions:
+      - '*'
+      resources:
+      - deployments
+      - services
+      - serviceaccounts
+      - poddisruptionbudgets
+      - horizontalpodautoscalers
+      - serviceentries
+      - workloadentries
+      - serviceimports
+      operations:
+      - CREATE
+      - UPDATE
+      - DELETE
+  variables:
+  - name: isEntry
+    expression: request.resource.group == "networking.istio.io"
+  - name: metadata
+    expression: '(oldObject == null ? object : oldObject).metadata'
+  - name: hasLabel
+    expression: variables.metadata.?labels[?"peerd.io/generated"].orValue("") == "true" && (!variables.isEntry ||
+      variables.metadata.name.startsWith("autogen"))
+  - name: wasWritten
+    expression: oldObject != null && oldObject.metadata.?managedFields.orValue([]).exists(each, each.?manager.orValue("")
+      == "peerd" && !has(each.subresource))
+  - name: isOfInventory
+    expression: variables.isEntry && variables.metadata.?labels[?"peerd.io/inventory"].hasValue() && authorizer.requestResource.check("update").allowed()
+  validations:
+  - message: peerd may write only objects that it has generated; rename or delete the other object
+    reason: Forbidden
+    expression: variables.hasLabel || variables.wasWritten || variables.isOfInventory
+  - message: peerd must keep its label peerd.io/generated on an object
+    reason: Forbidden
+    expression: variables.isEntry || object == null || object.metadata.?labels[?"peerd.io/generated"].orValue("")
+      == "true"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   labels:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
@@ -83,6 +408,92 @@ spec:
   - message: peerd may write only its own Lease
     reason: Forbidden
     expression: variables.kind != "Lease" || object.metadata.name.matches("^peerd(-|$)")
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: peerd-istio-system-gateway-objects
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  policyName: peerd-istio-system-gateway-objects
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: peerd-istio-system-gateway-accounts
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  policyName: peerd-istio-system-gateway-accounts
+  validationActions:
+  - Deny
+  paramRef:
+    selector:
+      matchExpressions:
+      - key: peerd.io/generated
+        operator: NotIn
+        values:
+        - 'true'
+    parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: peerd-istio-system-gateway-selectors
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  policyName: peerd-istio-system-gateway-selectors
+  validationActions:
+  - Deny
+  paramRef:
+    selector:
+      matchExpressions:
+      - key: peerd.io/generated
+        operator: NotIn
+        values:
+        - 'true'
+    parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: peerd-istio-system-gateway-pods
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  policyName: peerd-istio-system-gateway-pods
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: peerd-istio-system-own-objects
+  labels:
+    app.kubernetes.io/instance: peerd
+    app.kubernetes.io/name: peerd
+    app.kubernetes.io/part-of: peerd
+    app.kubernetes.io/version: 0.12.0
+spec:
+  policyName: peerd-istio-system-own-objects
+  validationActions:
+  - Deny
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

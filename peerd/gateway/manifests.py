@@ -5,6 +5,8 @@ PodDisruptionBudget. The parameters may add a HorizontalPodAutoscaler. All these
 the labels and annotations of `spec.infrastructure`. The parameters are a ConfigMap that the Gateway names in
 its `parametersRef`. Each key of the ConfigMap names one of these objects. The fields under that key are
 merged into the object.
+
+The chart's admission policy (templates/gateway-pods.yaml) admits only this Pod, so change both together.
 """
 
 import json
@@ -402,6 +404,8 @@ def _deployment(
     }
     spec = {
         "serviceAccountName": gateway.service_account,
+        # Only a container that the parameters add could need the API server.
+        **({} if installation.any_parameter else {"automountServiceAccountToken": False}),
         "terminationGracePeriodSeconds": settings.drain + EXIT_SECONDS,
         "securityContext": {
             "runAsNonRoot": True,

@@ -15,46 +15,77 @@ from peerd.gateway.manifests import PARAMETERS, ParameterError
 from peerd.limits import GATEWAY_PARAMETER_BYTES, hit
 from peerd.model.documents import UnreadableFileError, read_settings
 
-Allowed = bool | Mapping[str, Any] | Callable[[Any], bool]
-"""True allows any value. A function tests the value.
+Allowed = bool | Mapping[str, Any] | Callable[[Any], str]
+"""True allows any value. False holds a real field back. A function returns the fix for a wrong value.
 
-A map lists the allowed fields. If the value is a list, the map applies to each item.
+A map lists the known fields. If the value is a list, the map applies to each item.
 """
 
-
-def _not_root(value: Any) -> bool:
-    return value is None or (type(value) is int and value > 0)
-
-
-def _confined(value: Any) -> bool:
-    return isinstance(value, Mapping) and value.get("type") != "Unconfined"
+_SIMILAR = 0.85
+_SETTING = "peerd's operator can allow every field with --gateway-parameters=any"
 
 
-def _routed(value: Any) -> bool:
-    return value in ("LoadBalancer", "NodePort", "ClusterIP")
+def _not_root(value: Any) -> str:
+    if type(value) is int and value >= 0:
+        return "" if value else f"name a user or group other than root; or {_SETTING}"
+    return "write a number above 0, without quotes"
 
 
-def _harmless(value: Any) -> bool:
-    """Return False if a label or annotation asks a webhook to inject containers or volumes into the Pod."""
+def _confined(value: Any) -> str:
+    if not isinstance(value, Mapping):
+        return "write its fields, such as type: RuntimeDefault"
+    return _SETTING if value.get("type") == "Unconfined" else ""
+
+
+def _routed(value: Any) -> str:
+    return (
+        ""
+        if value in ("LoadBalancer", "NodePort", "ClusterIP")
+        else "write LoadBalancer, NodePort or ClusterIP"
+    )
+
+
+def _own_container(value: Any) -> str:
+    if value in _CONTAINERS:
+        return ""
+    if likely := difflib.get_close_matches(str(value)[:80].lower(), _CONTAINERS, 1):
+        return f"write {likely[0]}"
+    return f"the containers are {', '.join(_CONTAINERS)}; for a further one, {_SETTING}"
+
+
+def _harmless(value: Any) -> str:
+    """Refuse a label or annotation that asks a webhook to inject containers or volumes into the Pod."""
     names = value if isinstance(value, Mapping) else {}
-    return not any(name.startswith(_INJECTING) for name in names)
+    return _SETTING if any(name.startswith(_INJECTING) for name in names) else ""
 
 
+def _held(names: str) -> dict[str, bool]:
+    return dict.fromkeys(names.split(), False)
+
+
+_CONTAINERS = ("envoy", "companion", "identity")
 _INJECTING = ("sidecar.istio.io/", "inject.istio.io/", "container.apparmor.security.beta.kubernetes.io/")
 _METADATA = {"labels": True, "annotations": True}
 _POD_METADATA = {"labels": _harmless, "annotations": _harmless}
-_USERS = {"runAsUser": _not_root, "runAsGroup": _not_root, "seccompProfile": _confined}
+_USERS = {"runAsUser": _not_root, "runAsGroup": _not_root, "seccompProfile": _confined} | _held(
+    "appArmorProfile runAsNonRoot seLinuxOptions windowsOptions"
+)
 _PROBE = {"initialDelaySeconds": True, "periodSeconds": True, "timeoutSeconds": True} | {
     "successThreshold": True,
     "failureThreshold": True,
+    **_held("exec grpc httpGet tcpSocket"),
 }
 _CONTAINER = {
-    "name": lambda value: value in ("envoy", "companion", "identity"),
+    "name": _own_container,
     "resources": True,
     "imagePullPolicy": True,
     "readinessProbe": _PROBE,
-    "securityContext": _USERS,
-}
+    "securityContext": _USERS
+    | _held("allowPrivilegeEscalation capabilities privileged procMount readOnlyRootFilesystem"),
+} | _held(
+    "args command env envFrom image lifecycle livenessProbe ports resizePolicy restartPolicy startupProbe"
+    " terminationMessagePath terminationMessagePolicy volumeDevices volumeMounts workingDir"
+)
 _POD = dict.fromkeys(
     (
         "affinity", "dnsConfig", "dnsPolicy", "enableServiceLinks", "imagePullSecrets", "nodeSelector",
@@ -65,11 +96,17 @@ _POD = dict.fromkeys(
 ) | {
     "containers": _CONTAINER,
     "initContainers": _CONTAINER,
-    "securityContext": {**_USERS, "fsGroup": _not_root, "fsGroupChangePolicy": True},
-}  # fmt: skip
+    "securityContext": {
+        **_USERS, "fsGroup": _not_root, "fsGroupChangePolicy": True, **_held("supplementalGroups sysctls"),
+    },
+} | _held(
+    "automountServiceAccountToken ephemeralContainers hostAliases hostIPC hostNetwork hostPID hostUsers"
+    " hostname nodeName os readinessGates resourceClaims schedulingGates serviceAccountName"
+    " shareProcessNamespace subdomain volumes"
+)  # fmt: skip
 _DEPLOYMENT = dict.fromkeys(
     ("minReadySeconds", "progressDeadlineSeconds", "replicas", "revisionHistoryLimit", "strategy"), True
-)
+) | _held("paused selector")
 _SERVICE = dict.fromkeys(
     (
         "allocateLoadBalancerNodePorts", "clusterIP", "clusterIPs", "externalTrafficPolicy",
@@ -84,22 +121,31 @@ ALLOWED: Mapping[str, Allowed] = {
         "metadata": _METADATA,
         "spec": {**_DEPLOYMENT, "template": {"metadata": _POD_METADATA, "spec": _POD}},
     },
-    "service": {"metadata": _METADATA, "spec": {**_SERVICE, "type": _routed}},
-    "serviceAccount": {"metadata": _METADATA, "imagePullSecrets": True},
+    "service": {
+        "metadata": _METADATA,
+        "spec": {**_SERVICE, "type": _routed, **_held("externalIPs externalName selector")},
+    },
+    "serviceAccount": {
+        "metadata": _METADATA,
+        "imagePullSecrets": True,
+        **_held("automountServiceAccountToken secrets"),
+    },
     "podDisruptionBudget": {
         "metadata": _METADATA,
-        "spec": dict.fromkeys(("maxUnavailable", "minAvailable", "unhealthyPodEvictionPolicy"), True),
+        "spec": dict.fromkeys(("maxUnavailable", "minAvailable", "unhealthyPodEvictionPolicy"), True)
+        | _held("selector"),
     },
     "horizontalPodAutoscaler": {
         "metadata": _METADATA,
-        "spec": dict.fromkeys(("behavior", "maxReplicas", "metrics", "minReplicas"), True),
+        "spec": dict.fromkeys(("behavior", "maxReplicas", "metrics", "minReplicas"), True)
+        | _held("scaleTargetRef"),
     },
 }
-"""The allowed fields, by key of the ConfigMap.
+"""The known fields, by key of the ConfigMap. The chart's policies must admit the allowed ones.
 
-No field may affect anything outside the gateway. So a ConfigMap cannot choose other images, commands, volumes
-or service accounts. It cannot grant privileges, and it cannot give access to the node's network. It also
-cannot claim the addresses or Pods of other workloads.
+No allowed field may affect anything outside the gateway. So a ConfigMap cannot choose other images, commands,
+volumes or service accounts. It cannot grant privileges, and it cannot give access to the node's network. It
+also cannot claim the addresses or Pods of other workloads.
 """
 
 
@@ -142,12 +188,12 @@ def _refused(tree: Any, allowed: Allowed, path: str) -> Iterator[tuple[str, str]
         yield path, f"is null, which would remove the gateway's restrictions; leave it out; or {_SETTING}"
     if allowed is True or tree is None:
         return
-    if callable(allowed):
-        if not allowed(tree):
-            yield path, f"{tree!r:.80} is not allowed in a ConfigMap; {_SETTING}"
-        return
-    assert isinstance(allowed, Mapping)  # noqa: S101 (nothing else is in ALLOWED)
-    if isinstance(tree, list):
+    if allowed is False:
+        yield path, f"is not allowed in a gateway's parameters; {_SETTING}"
+    elif callable(allowed):
+        if fix := allowed(tree):
+            yield path, f"{tree!r:.80} is not allowed; {fix}"
+    elif isinstance(tree, list):
         for number, each in enumerate(tree):
             yield from _refused(each, allowed, f"{path}[{number}]")
     elif not isinstance(tree, Mapping):
@@ -156,10 +202,26 @@ def _refused(tree: Any, allowed: Allowed, path: str) -> Iterator[tuple[str, str]
         for name, value in tree.items():
             if name in allowed:
                 yield from _refused(value, allowed[name], f"{path}.{name}")
-                continue
-            likely = difflib.get_close_matches(name[:80], allowed, 1, 0.85)
-            fix = f"write {likely[0]}, if that is meant; or " if likely else ""
-            yield f"{path}.{name[:80]}", f"is not allowed in a ConfigMap; {fix}{_SETTING}"
+            else:
+                yield f"{path}.{name[:80]}", f"is not a field here; {_correction(name[:80], allowed, path)}"
 
 
-_SETTING = "peerd's operator can allow every field with --gateway-parameters=any"
+def _correction(name: str, known: Mapping[str, Allowed], path: str) -> str:
+    """Name the field that was probably meant: one beside it, one of the same object, or one of another."""
+    if likely := difflib.get_close_matches(name, known, 1, _SIMILAR):
+        return f"write {likely[0]}"
+    key = path.partition(".")[0]
+    for places in (dict(_places(ALLOWED[key], key)), dict(_places(ALLOWED, ""))):
+        if likely := difflib.get_close_matches(name, places.values(), 1, _SIMILAR):
+            found = (place for place, field in places.items() if field == likely[0])
+            return f"write it as {min(found, key=len)}"
+    return f"write one of {', '.join(field for field, rule in known.items() if rule)}"
+
+
+def _places(allowed: Allowed, path: str) -> Iterator[tuple[str, str]]:
+    """Yield the path and the name of each allowed field."""
+    for name, inner in allowed.items() if isinstance(allowed, Mapping) else ():
+        place = f"{path}.{name}".lstrip(".")
+        if inner:
+            yield place, name
+        yield from _places(inner, f"{place}[]" if inner is _CONTAINER else place)

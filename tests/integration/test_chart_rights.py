@@ -11,9 +11,12 @@ from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, 
 from tests.support.rigs.mirroring import grant
 from tests.support.waiting import eventually_equal
 
-WEB, OLD_DETOUR, ISTIOD = service("web"), service("autogen-web"), service("istiod", namespace=SYSTEM)
+OURS, REMOTE = {"peerd.io/generated": "true"}, {"istio/multiCluster": "true"}
+WEB, ISTIOD = service("web"), service("istiod", namespace=SYSTEM)
+OLD_DETOUR = service("autogen-web", labels=OURS)
 EAST_WEST = "istio-eastwest"
-EXPOSED = service("gateway", namespace=EAST_WEST)
+EXPOSED = service("gateway", namespace=EAST_WEST, labels=OURS)
+EXPOSED["spec"]["selector"] = {"gateway.networking.k8s.io/gateway-name": "gateway"}
 LINK = remote_gateway("west", "west-net", "192.0.2.1")
 DETOUR = kube_object(
     "Gateway", "autogen-web", "shop", spec=LINK["spec"] | {"gatewayClassName": "peerd-detour"}
@@ -40,7 +43,6 @@ def lease(name):
     return own("Lease", name, spec={"holderIdentity": "me"})
 
 
-OURS, REMOTE = {"peerd.io/generated": "true"}, {"istio/multiCluster": "true"}
 OF_ROOTS = OURS | {"istio.io/config": "true"}
 DEFAULTS = {"gateway.istio.io/defaults-for-class": "istio-waypoint"}
 MIRRORS = own("Secret", "peerd-mirrors", labels=LABELS, annotations={TAKEN: "{}"})
@@ -131,15 +133,15 @@ def test_the_account_can_do_only_what_the_chosen_features_need(new_api_server):
         return {what for what, how in ATTEMPTS.items() if succeeds(*how)}
 
     with closing(api_server.client(api_server.token(SYSTEM, "peerd"))) as peerd:
-        grant(api_server, mode="beside", revision="blue", gateways={"create": False})
+        grant(api_server, mode="standalone", caAddress="ca:443", revision="blue", gateways={"create": False})
         eventually_equal(possible, ALWAYS | {"renew the Lease of blue"})
         # From here on, a second revision shares the account. Neither policy may hinder the other revision.
         both = ALWAYS | {"renew the Lease of blue", "renew its Lease", "write its proof"}
-        for mode, more in (("standalone", AS_CA), ("beside", set()), ("split", AS_CA), ("addon", ADDON)):
+        for mode, more in (("standalone", AS_CA), ("addon", ADDON)):
             grant(api_server, mode=mode, gateways={"create": False})
             eventually_equal(possible, both | more)
         grant(api_server, settings={"linking": "manual"})
-        linking = both | ADDON | {"write a link", "delete istiod"}
+        linking = both | ADDON | {"write a link"}
         eventually_equal(possible, linking)
         for tree in gateway_needs.rights(overview(), EAST_WEST):
             api_server.admin.apply(tree)

@@ -29,7 +29,8 @@ from peerd.model.kube.gateway import EAST_WEST_CLASS, Gateway
 from peerd.model.mirror_secret import mirror_secret
 from peerd.operate.install.releases import Values
 from peerd.operate.join.site import Site
-from peerd.operate.join.values import map_at
+from peerd.operate.join.values import GATEWAY as GATEWAY_VALUES
+from peerd.operate.join.values import map_at, value_at
 from peerd.operate.plan.executor import REFUSAL
 from peerd.operate.trees import Tree, key_of
 
@@ -53,7 +54,7 @@ async def refusals(site: Site, values: Values, rendered: Sequence[Tree]) -> list
         if tree["kind"] == DEPLOYMENT.kind:
             await asyncio.gather(trial.own_deployment(tree), trial.own_objects())
         elif tree["kind"] == GATEWAY.kind and tree["spec"]["gatewayClassName"] == EAST_WEST_CLASS:
-            await trial.gateway(tree, rendered, map_at(values, ("peerd",)))
+            await trial.gateway(tree, rendered, values)
     return sorted(trial.refusals)
 
 
@@ -88,8 +89,7 @@ class _Trial:
                 )
 
     async def gateway(self, tree: Tree, rendered: Sequence[Tree], values: Values) -> None:
-        """*values* are those of the chart peerd."""
-        settings = map_at(values, ("settings",))
+        settings = map_at(values, ("peerd", "settings"))
         site, gateway = self._site, msgspec.convert(tree, Gateway)
         named = gateway.spec.infrastructure.parameters_ref
         maps = {each["metadata"]["name"]: each for each in rendered if each["kind"] == CONFIG_MAP.kind}
@@ -102,13 +102,17 @@ class _Trial:
             cluster_id=site.istio.cluster,
             trust_domain=site.istio.trust_domain,
             system_namespace=site.istio.namespace,
-            size=str(values.get("size") or "small"),
+            size=str(value_at(values, ("peerd", "size")) or "small"),
         )
         try:
             given = parameters.read(data, any_field=settings.get("gateway-parameters") == "any")
             objects = workloads(gateway, given, installation)
         except ParameterError as error:
-            self.refusals.append(f"--values: peering.eastwest: peerd cannot run this gateway: {error}")
+            text = str(error)
+            if not value_at(values, (*GATEWAY_VALUES, "deployment", "spec", "template")):
+                # The chart takes the fields of the Pod, and the number of replicas, right below `deployment`.
+                text = re.sub(r"deployment\.spec\.(template\.spec\.|(?=replicas))", "deployment.", text)
+            self.refusals.append(f"--values: peering.eastwest: peerd cannot run this gateway: {text}")
             return
         await asyncio.gather(*(self._of_gateway(ref.resource, each) for ref, each in objects.items()))
 

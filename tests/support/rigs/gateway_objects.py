@@ -20,6 +20,69 @@ INSTALLATION = Installation(
     trust_domain="cluster.local",
     system_namespace="istio-system",
 )
+NEEDED = {
+    "deployment": {
+        "metadata": {"labels": {"team": "network"}, "annotations": {"a": "b"}},
+        "spec": {
+            "replicas": 3,
+            "strategy": {"rollingUpdate": {"maxSurge": 2}},
+            "template": {
+                "metadata": {"annotations": {"cluster-autoscaler.kubernetes.io/safe-to-evict": "false"}},
+                "spec": {
+                    "nodeSelector": {"pool": "edge"},
+                    "tolerations": [{"key": "edge", "operator": "Exists"}],
+                    "affinity": {"podAntiAffinity": {}},
+                    "priorityClassName": "edge",
+                    "preemptionPolicy": "Never",
+                    "runtimeClassName": "gvisor",
+                    "schedulerName": "mine",
+                    "dnsPolicy": "None",
+                    "dnsConfig": {"nameservers": ["192.0.2.53"]},
+                    "enableServiceLinks": False,
+                    "imagePullSecrets": [{"name": "registry"}],
+                    "terminationGracePeriodSeconds": 160,
+                    "topologySpreadConstraints": [],
+                    "initContainers": [
+                        {
+                            "name": "identity",
+                            "securityContext": {
+                                "runAsUser": 7,
+                                "runAsGroup": 7,
+                                "seccompProfile": {"type": "Localhost", "localhostProfile": "a"},
+                            },
+                        }
+                    ],
+                    "securityContext": {
+                        "runAsUser": None,
+                        "fsGroup": 1000660000,
+                        "fsGroupChangePolicy": "OnRootMismatch",
+                    },
+                    "containers": [
+                        {
+                            "name": "envoy",
+                            "resources": {"limits": {"memory": "4Gi", "cpu": "4"}},
+                            "readinessProbe": {"periodSeconds": 5},
+                        },
+                        {"name": "companion", "imagePullPolicy": "Always"},
+                    ],
+                },
+            },
+        },
+    },
+    "service": {
+        "metadata": {"annotations": {"service.beta.kubernetes.io/aws-load-balancer-type": "external"}},
+        "spec": {
+            "type": "LoadBalancer",
+            "externalTrafficPolicy": "Local",
+            "loadBalancerSourceRanges": ["203.0.113.0/24"],
+            "ports": [{"name": "hbone", "port": 15008, "nodePort": 30008}],
+        },
+    },
+    "serviceAccount": {"metadata": {"annotations": {"eks.amazonaws.com/role-arn": "x"}}},
+    "podDisruptionBudget": {"spec": {"minAvailable": 1}},
+    "horizontalPodAutoscaler": {"spec": {"minReplicas": 2, "maxReplicas": 9, "metrics": []}},
+}
+"""Parameters with all that users may set in the Pod."""
 
 
 def a_gateway(name: str, *, parameters: str = "") -> Tree:

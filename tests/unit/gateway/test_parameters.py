@@ -10,50 +10,13 @@ from peerd.kube.drift import drift, removal_patch, transitions, with_transition_
 from peerd.kube.managed_object import ManagedObject, encode
 from peerd.limits import GATEWAY_PARAMETER_BYTES, hits
 from peerd.model.kube.gateway import Gateway
-from tests.support.rigs.gateway_objects import INSTALLATION, a_gateway
+from tests.support.rigs.gateway_objects import INSTALLATION, NEEDED, a_gateway
 
 POD = "deployment.spec.template.spec"
 
 
 def of_pod(**spec):
     return {"deployment": yaml.safe_dump({"spec": {"template": {"spec": spec}}})}
-
-
-NEEDED = {
-    "deployment": {
-        "metadata": {"labels": {"team": "network"}, "annotations": {"a": "b"}},
-        "spec": {
-            "replicas": 3,
-            "strategy": {"rollingUpdate": {"maxSurge": 2}},
-            "template": {
-                "metadata": {"annotations": {"cluster-autoscaler.kubernetes.io/safe-to-evict": "false"}},
-                "spec": {
-                    "nodeSelector": {"pool": "edge"},
-                    "tolerations": [{"key": "edge", "operator": "Exists"}],
-                    "affinity": {"podAntiAffinity": {}},
-                    "priorityClassName": "edge",
-                    "securityContext": {"runAsUser": None, "fsGroup": 1000660000},
-                    "containers": [
-                        {"name": "envoy", "resources": {"limits": {"memory": "4Gi"}}},
-                        {"name": "companion", "imagePullPolicy": "Always"},
-                    ],
-                },
-            },
-        },
-    },
-    "service": {
-        "metadata": {"annotations": {"service.beta.kubernetes.io/aws-load-balancer-type": "external"}},
-        "spec": {
-            "type": "NodePort",
-            "externalTrafficPolicy": "Local",
-            "loadBalancerSourceRanges": ["203.0.113.0/24"],
-            "ports": [{"name": "hbone", "port": 15008, "nodePort": 30008}],
-        },
-    },
-    "serviceAccount": {"metadata": {"annotations": {"eks.amazonaws.com/role-arn": "x"}}},
-    "podDisruptionBudget": {"spec": {"minAvailable": 1}},
-    "horizontalPodAutoscaler": {"spec": {"minReplicas": 2, "maxReplicas": 9, "metrics": []}},
-}
 
 
 def test_settings_that_a_gateway_needs_are_accepted():
@@ -89,7 +52,6 @@ REFUSED = {
     "deployment.spec.template.metadata.annotations": {
         "deployment": "spec: {template: {metadata: {annotations: {sidecar.istio.io/userVolume: x}}}}"
     },
-    "deployment.spec.replica": {"deployment": "spec: {replica: 3}"},
     "service.spec.selector": {"service": "spec: {selector: {app: payments}}"},
     "service.spec.externalIPs": {"service": "spec: {externalIPs: [10.0.0.1]}"},
     "service.spec.type": {"service": "spec: {type: ExternalName}"},
@@ -104,15 +66,31 @@ def test_settings_that_reach_beyond_a_gateway_are_refused(field):
     with pytest.raises(ParameterError) as error:
         read(REFUSED[field])
     assert str(error.value).startswith(f"{field}: ")
-    if field != "deployment.spec":
+    if field not in {"deployment.spec", "service.spec.type"}:
         assert "--gateway-parameters=any" in str(error.value)
     assert read(REFUSED[field], any_field=True)
 
 
-def test_a_misspelt_field_is_reported_with_the_likely_name():
-    """Without this check, the API server would answer with status 500."""
-    with pytest.raises(ParameterError, match="write replicas, if that is meant"):
-        read({"deployment": "spec: {replica: 3}"})
+@pytest.mark.parametrize(
+    ("data", "meant"),
+    [
+        ({"deployment": "spec: {replica: 3}"}, "replicas"),
+        (of_pod(replica=3), "deployment.spec.replicas"),
+        (of_pod(resources={}), f"{POD}.containers[].resources"),
+        (of_pod(minReplicas=3), "horizontalPodAutoscaler.spec.minReplicas"),
+        (of_pod(containers=[{"name": "Envoy"}]), "envoy"),
+        (of_pod(securityContext={"runAsUser": "1000"}), "without quotes"),
+        ({"service": "loadBalancerSourceRanges: []"}, "service.spec.loadBalancerSourceRanges"),
+        ({"service": "annotations: {}"}, "service.metadata.annotations"),
+        ({"service": "spec: {type: nodeport}"}, "NodePort or ClusterIP"),
+        ({"service": "colour: blue"}, "metadata, spec"),
+    ],
+)
+def test_a_slip_gets_its_correction_and_no_advice_to_lift_the_guard(data, meant):
+    with pytest.raises(ParameterError) as error:
+        read(data)
+    assert str(error.value).endswith(f" {meant}")
+    assert "gateway-parameters" not in str(error.value)
 
 
 @pytest.mark.parametrize(

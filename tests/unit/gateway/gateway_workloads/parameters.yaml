@@ -68,6 +68,7 @@ spec:
         prometheus.io/path: /stats/prometheus
     spec:
       serviceAccountName: istio-eastwest
+      automountServiceAccountToken: false
       terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
