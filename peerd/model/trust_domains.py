@@ -130,7 +130,7 @@ def _of_callee(caller: Party, callee: Party, *, at_waypoint: bool) -> Refusal | 
     if not at_waypoint:
         return _of_certificates(callee, caller)
     text = f"the waypoints of {callee.cluster} do not have the root of {caller.cluster}"
-    return Refusal(Reason.UNTRUSTED, text, "add it to caCertificates of istiod's mesh configuration")
+    return Refusal(Reason.UNTRUSTED, text, "add it to caCertificates in their mesh configuration")
 
 
 def _of_certificates(holder: Party, other: Party) -> Refusal | None:

@@ -4,6 +4,12 @@
 
 The modes split, beside and both are gone:
   commands: [peerd install --mode=beside, peerd install --mode=split]
+  settings: [mode=beside, mode=both, mode=split]
+  problems: [
+    AliasWithoutLocalEndpoints, HopBesideIstiod, LinkLacksSidecarPort, NameNotForEnvoys, PolicyMissesCallers,
+    PortNeedsName, RemoteEndpointsLeftOut, SidecarsStayInNetwork, SteeringSharesSelector, TakeoverBesideIstiod,
+    WaypointByAddress, WaypointsCouldLoop, WaypointsNeedSplit,
+  ]
 
 The label istio.io/global=false now keeps a Service local:
   problems: [SharedDespiteLabel]

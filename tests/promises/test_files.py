@@ -14,8 +14,9 @@ import yaml
 from peerd import __version__
 from peerd.identity import local_tokens
 from peerd.inventories.settings import read_inventories
+from peerd.model.mode import refusal_of_removed
 from peerd.operate.card import read_card, write_card
-from peerd.operate.install.install_file import read_install_file
+from peerd.operate.install.install_file import InvalidInstallFileError, read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.machines.folder import read_owner
 from peerd.operate.machines.objects import read_machine
@@ -45,6 +46,11 @@ def test_a_released_inventory_file_is_read_completely(file):
 @samples("description*.yaml")
 def test_a_released_description_installs_the_same_releases_with_the_same_values(file):
     """Helm keeps a value that an upgrade leaves out. So what a first installation implies changes none."""
+    if b"mode: split" in file.read_bytes():
+        with pytest.raises(InvalidInstallFileError) as refused:
+            read_install_file(file.read_bytes())
+        assert refused.value.problems == (refusal_of_removed("split"),), "all other fields are read"
+        return
     read = (read_install_file(file.read_bytes(), sees_cluster=sees)[0] for sees in (False, True))
     now, implied = ({each.name: msgspec.to_builtins(each) for each in releases(to)} for to in read)
     assert implied.keys() == now.keys()

@@ -195,6 +195,7 @@ remote-fields:
   - tests/real/joined/test_denials.py::test_a_deny_holds_although_a_route_leads_to_another_service
 remote-waypoint:
   - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
+  - tests/unit/derive/test_two_waypoints.py::test_that_holds_in_mode_standalone_too
   - tests/unit/derive/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer
 past-waypoint:
   - tests/unit/derive/test_rollout_windows.py::test_the_status_gives_an_end_that_no_edit_extends

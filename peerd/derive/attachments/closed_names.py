@@ -13,7 +13,7 @@ import msgspec
 
 from peerd.derive.addresses import VIRTUAL_RANGES
 from peerd.derive.attachments.envoy_policies import EnvoyPolicies, EnvoyPolicy, PolicyGroup
-from peerd.derive.attachments.protections import ATTACHED_FIELD, OwnProtection, Protections
+from peerd.derive.attachments.protections import ATTACHED_FIELD, Protections
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import alias_role, service_entry_name
@@ -21,7 +21,7 @@ from peerd.derive.names.narrow_names import Narrowed
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.conditions import ADDRESS, Condition
 from peerd.derive.policy.targets import Place, entry_reference
-from peerd.derive.problems import keyed, some_of
+from peerd.derive.problems import some_of
 from peerd.limits import STATUS_NAMES
 from peerd.model.address import Service
 from peerd.model.diagnostic import Diagnostic
@@ -68,16 +68,10 @@ class ClosedNames:
         self._policies = protections.policies
         self._narrow = narrow
         self.table = engine.derive("closures", scoped, self._closure, joined=(narrow,))
-        self.local = misread = engine.derive("services that misread callers", protections.table, _misread)
-        self.names = engine.union(
-            "closed names",
-            engine.derive_many("closed global names", self.table, _resource_names),
-            engine.derive("closed ordinary names", misread, lambda _ctx, _key, _problem: True),
-        )
+        self.names = engine.derive_many("closed global names", self.table, _resource_names)
         self.diagnostics = (
             engine.derive_many("problems of closures", self.table, _problems),
             engine.derive_many("what dry runs would close", scoped, self._try_dry_runs),
-            engine.derive_many("problems of misread callers", misread, lambda _c, _k, each: keyed((each,))),
         )
 
     def protection(self, ctx: Context, scoped: ScopedService, local_host: str) -> Protection:
@@ -131,11 +125,9 @@ class ClosedNames:
         if not names:
             return None
         gaps = [list(self._gaps(ctx, scoped, name)) for name in names]
-        own = ctx.get(self._protections.table, info.key)
-        is_misread = own is not None and own.misread is not None
-        if not (is_misread or any(gaps)) or self._protections.allows_gaps(ctx, info):
+        if not any(gaps) or self._protections.allows_gaps(ctx, info):
             return None
-        closes = [is_misread or any(closing for closing, _ in each) for each in gaps]
+        closes = [any(closing for closing, _ in each) for each in gaps]
         # All other names use the endpoints of the global name.
         hosts = tuple(name.host for name, closed in zip(names, closes, strict=True) if closed or closes[0])
         is_spare = scoped.reach.takeover and self._keeps_ordinary_name(ctx, info)
@@ -242,10 +234,6 @@ def _contains(listed: Condition, block: str) -> bool:
         if inner[0] in outer and inner[-1] in outer:
             return True
     return False
-
-
-def _misread(_ctx: Context, _key: str, own: OwnProtection) -> Diagnostic | None:
-    return own.misread
 
 
 def _resource_names(_ctx: Context, key: str, closure: Closure) -> dict[str, bool]:

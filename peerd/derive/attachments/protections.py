@@ -6,28 +6,25 @@ from msgspec.structs import replace
 
 from peerd.derive.attachments.closed_ports import misjudged_ports
 from peerd.derive.attachments.enforcements import enforcement_of
-from peerd.derive.attachments.envoy_policies import EnvoyPolicies, EnvoyPolicy, PolicyGroup, admits_by_name
+from peerd.derive.attachments.envoy_policies import EnvoyPolicies, PolicyGroup, admits_by_name
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.policy.conditions import Condition
 from peerd.derive.policy.normal_forms import hash_of
-from peerd.derive.policy.several_uris import change_against_gap, whole_principals
+from peerd.derive.policy.several_uris import whole_principals
 from peerd.derive.policy.targets import Place
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.limits import STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Trust
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import POLICY_GAPS
 from peerd.model.kube.meta import ObjectMeta
-from peerd.model.problems.waypoints import ClosedProblem, WaypointProblem
+from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.protection import UNPROTECTED, Enforcement, Protection
 from peerd.model.record import Record
-from peerd.model.trust_domains import Party
 
 ATTACHED_FIELD = "(attached objects)"
 
@@ -39,7 +36,6 @@ class OwnProtection(Record, frozen=True):
     digest: int
     meaning: int
     names_callers: bool = False
-    misread: Diagnostic | None = None  # a policy misses our own callers, so all names are closed
     allows_gaps: bool = False
     closed_ports: tuple[int, ...] = ()
     misjudged: tuple[Diagnostic, ...] = ()  # the rules that mean something else for calls through the gateway
@@ -145,7 +141,6 @@ class Protections:
             digest,
             meaning,
             bool(conditions),
-            self._misread(ctx, info, joining),
             closed_ports=tuple(sorted({port for ports, _ in found for port in ports})),
             misjudged=tuple(problem for _, problem in found[: STATUS_NAMES.value]),
         )
@@ -159,17 +154,3 @@ class Protections:
         endings = [f"/{to.namespace}{part}{to.service_account}" for to in waypoints for part in ("/", "/sa/")]
         values = (f"/{value}".removesuffix(",*") for each in conditions for value in each.values)
         return any(value.endswith(tuple(endings)) for value in values)
-
-    def _misread(self, ctx: Context, info: ServiceInfo, policies: Iterable[EnvoyPolicy]) -> Diagnostic | None:
-        mesh = self._mesh.of(ctx)
-        domains = Party(
-            "", mesh.identity_domain, ctx.get(self._inputs.trust, ONLY) or Trust()
-        ).in_certificates
-        own = {mesh.identity_domain, *mesh.config.trust_domain_aliases}
-        for policy in policies if domains else ():
-            for each in policy.of_caller:
-                if change := change_against_gap(each, own, domains):
-                    return ClosedProblem.PolicyMissesCallers(
-                        info.where, ATTACHED_FIELD, str(policy), each.field, change
-                    )
-        return None

@@ -180,9 +180,7 @@ class GlobalServices:
         self.wire = engine.derive(
             "global services", self.names, self._service, joined=(hostnames.table, self.closed.names)
         )
-        self.local_wire = engine.derive(
-            "local services", hostnames.table, self._local, joined=(self.closed.local,)
-        )
+        self.local_wire = engine.derive("local services", hostnames.table, self._local)
         # Thousands of remote endpoints depend on the ports. The ports have their own tables, so that these
         # endpoints are not derived again when only the identities change.
         self.ports = engine.derive("ports of global services", self.wire, _ports)
@@ -373,8 +371,6 @@ class GlobalServices:
         """Return a local Service. If its name is taken over, the peers' identities are added (§3.4)."""
         name = ctx.get(self.names, key)
         service = info.service
-        if ctx.same(self.closed.local) is not None:
-            return closed_service(service)
         if info.source != SERVICE:
             shared = self._of_other_namespace(ctx, service)
             return service if shared is None else msgspec.structs.replace(service, canonical=False)

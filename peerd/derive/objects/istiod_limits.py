@@ -13,11 +13,9 @@ from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.derive.problems import keyed
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.problems.istiod import IstiodProblem
-from peerd.model.trust_domains import Party
 
 
 def check_flags(flags: IstiodFlags) -> dict[str, Diagnostic]:
@@ -29,7 +27,7 @@ def check_flags(flags: IstiodFlags) -> dict[str, Diagnostic]:
 
 
 class MisreadPolicies:
-    """Reports the rules that waypoints and sidecars misread because certificates have placeholders (D63)."""
+    """Reports the rules that waypoints and sidecars misread because of peers' placeholders (D63)."""
 
     def __init__(
         self,
@@ -40,16 +38,14 @@ class MisreadPolicies:
         sidecars: Collection[str, Total],
     ) -> None:
         self._mesh = given.mesh
-        self._trust = given.inputs.trust
         self._of_peers = of_peers
         self._domains = engine.derive("trust domains in certificates", given.mesh.facts, self._find_domains)
         namespaces = engine.derive("namespaces that have sidecars", sidecars, lambda _c, _k, _total: True)
         self._sidecars = engine.index("sidecars in scope", namespaces, lambda name, _has: (name, ONLY))
         self.diagnostics = engine.derive_many("misread policies", given.inputs.authorizations, self._check)
 
-    def _find_domains(self, ctx: Context, _key: str, mesh: MeshFacts) -> frozenset[str] | None:
-        own = Party("", mesh.identity_domain, ctx.get(self._trust, ONLY) or Trust())
-        return frozenset((*own.in_certificates, *ctx.find(self._of_peers, ONLY))) or None
+    def _find_domains(self, ctx: Context, _key: str, _mesh: MeshFacts) -> frozenset[str] | None:
+        return frozenset(ctx.find(self._of_peers, ONLY)) or None
 
     def _check(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> dict[str, Diagnostic]:
         domains, namespace = ctx.get(self._domains, ONLY), policy.metadata.namespace

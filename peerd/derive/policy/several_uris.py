@@ -7,7 +7,6 @@ rules against that text. The text begins and ends with the caller's identity.
 from collections.abc import Collection, Iterator
 
 from peerd.derive.policy.conditions import NAMESPACE, PRINCIPAL, Condition, conditions_of
-from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.derive.problems import name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import AuthorizationPolicy
@@ -28,15 +27,6 @@ def whole_principals(condition: Condition) -> list[str]:
     """Return the principals that match only a certificate without placeholders."""
     values = condition.values if condition.attribute == PRINCIPAL else ()
     return [each for each in values if "*" not in each and not condition.lists(f"{each},spiffe://{each}")]
-
-
-def change_against_gap(condition: Condition, own: Collection[str], domains: Collection[str]) -> str:
-    """If a list lets callers of the trust domains *own* pass by mistake, say how to correct it."""
-    if not condition.refuses:
-        return "name each namespace" if any(_matched_domains(condition, domains)) else ""
-    whole = whole_principals(condition)
-    is_ours = any(each.partition("/")[0] in {*own, DEFAULT_DOMAIN} for each in whole)
-    return f"add {_second_forms(whole)}" if is_ours else ""
 
 
 def _second_forms(principals: list[str]) -> str:

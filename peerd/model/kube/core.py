@@ -252,16 +252,7 @@ class DeploymentSpec(KubeRecord, frozen=True):
     replicas: int = 1
 
 
-class DeploymentStatus(KubeRecord, frozen=True):
-    """Shows whether all Pods were created from the current template."""
-
-    observed_generation: int = 0
-    replicas: int = 0
-    updated_replicas: int = 0
-
-
 class Deployment(KubeObject, frozen=True):
     """A Deployment."""
 
     spec: DeploymentSpec = DeploymentSpec()
-    status: DeploymentStatus = DeploymentStatus()

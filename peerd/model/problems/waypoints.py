@@ -56,11 +56,6 @@ class ClosedProblem(Area):
         remedy="if you need that name too, let the policy cover it; otherwise use `peerd join --global-names"
         " asked`",
     )
-    PolicyMissesCallers = Error[str, str, str](
-        "it is closed under all names, because this cluster lists other trust domains, and {policy} then"
-        " admits callers that it should refuse",
-        "in its {path}, {change}" + _RESTORE,
-    )
     RuleMissesPeers = Error[str, str, str](
         "its waypoint is closed to other clusters, because {policy} cannot check {path} on a call through the"
         " east-west gateway",

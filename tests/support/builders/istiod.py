@@ -4,25 +4,23 @@ import msgspec
 
 from peerd.derive.objects.istiod_flags import istiod_flags
 from peerd.model.kube.core import Deployment
-from peerd.model.mode import RunMode
 
-SELECT = "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES"
+MULTI_NETWORK = "AMBIENT_ENABLE_MULTI_NETWORK"
 
 
-def deployment(*env, name="istiod", labels=None, updated=2, env_from=(), container="discovery", observed=1):
+def deployment(*env, name="istiod", labels=None, env_from=(), container="discovery"):
     tree = {
         "metadata": {
             "namespace": "istio-system", "name": name, "generation": 1,
             "labels": {"app": "istiod", **(labels or {})},
         },
         "spec": {"template": {"spec": {"containers": [
-            {"name": "istio-proxy", "env": [{"name": SELECT, "value": "true"}]},
+            {"name": "istio-proxy", "env": [{"name": MULTI_NETWORK, "value": "true"}]},
             {"name": container, "env": list(env), "envFrom": list(env_from)},
         ]}}},
-        "status": {"observedGeneration": observed, "replicas": 2, "updatedReplicas": updated},
     }  # fmt: skip
     return msgspec.convert(tree, Deployment)
 
 
-def read(*deployments, revision="", before=None, mode=RunMode.BESIDE):
+def read(*deployments, before=None):
     return istiod_flags(deployments, namespace="istio-system", before=before)

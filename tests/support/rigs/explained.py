@@ -58,6 +58,7 @@ class Mesh:
     """Clusters with these objects. The first one calls, and is linked to all others.
 
     With *trusted*, each cluster has its name as its trust domain, and lists these trust domains.
+    *mode* is that of all clusters, or a mapping with that of each.
     """
 
     def __init__(
@@ -67,7 +68,7 @@ class Mesh:
             name: {"global_names": name not in without_names, "only_asked_names": name in only_asked}
             for name in trees
         }
-        self._mode = mode
+        self._modes = mode if isinstance(mode, dict) else dict.fromkeys(trees, mode)
         self.trees = {name: [kube_objects.namespace("shop"), *each] for name, each in trees.items()}
         self.home, *self.others = trees
         self.links = {name: LinkStatus(f"istio-system/{name}", name) for name in self.others}
@@ -85,7 +86,9 @@ class Mesh:
             listed = tuple(ListedDomain(each) for each in trusted or () if each != name)
             trust = Trust((Root("root", trust_domain=domain),), "root", listed=listed, signs=True)
             changes += [system(networks[name]), TrustChange(trust), IstiodChange(IstiodFlags(safe=True))]
-            self.clusters[name] = Cluster(name, changes, mode=mode, trust_domain=domain, **self._names[name])
+            self.clusters[name] = Cluster(
+                name, changes, mode=self._modes[name], trust_domain=domain, **self._names[name]
+            )
             self._trusts[name] = trust
             self._announce_trust(name)
         for number, name in enumerate(self.others, 1):
@@ -132,7 +135,7 @@ class Mesh:
             cluster.network,
             cluster.info.trust_domain,
             **self._names[name],
-            mode=self._mode,
+            mode=self._modes[name],
             placeholders=bool((cluster.info.trust or self._trusts[name]).listed),
             links=tuple(self.links.values()) if name == self.home else (),
             problems=tuple(cluster.diagnostics.values()),

@@ -5,6 +5,7 @@ from peerd.model.generated import IstiodFlags
 from peerd.model.keys import BRIDGE
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import manifests
+from tests.support.rigs.addon import routed
 from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway
 
@@ -19,7 +20,7 @@ def own_gateway(*listeners, **more):
 GATEWAY = own_gateway(HBONE, PASSTHROUGH)
 
 
-def east(peer, *objects, mode=RunMode.SPLIT):
+def east(peer, *objects, mode=RunMode.ADDON):
     link = remote_gateway("peer-west", "west-net", "203.0.113.7")
     flags = IstiodChange(IstiodFlags(True))
     cluster = Cluster("east", [flags, system("east-net"), link, *objects], mode=mode)
@@ -28,7 +29,8 @@ def east(peer, *objects, mode=RunMode.SPLIT):
 
 
 def endpoints(cluster):
-    """Return the TLS mode and the spec of each generated WorkloadEntry."""
+    """Return the TLS mode and the spec of each WorkloadEntry that an ingress with a route gets."""
+    cluster.apply([routed("old.shop.mesh.internal")])
     return [
         (tree["metadata"]["labels"]["security.istio.io/tlsMode"], tree["spec"])
         for key, tree in manifests(cluster.generated).items()
@@ -42,4 +44,4 @@ SIDECAR, AMBIENT = sidecar("old-1", "old", "10.9.0.1"), pod("old-2", "old", "10.
 def west(*objects, callers="web/front", labels=GLOBAL, notes=(), network="west-net", **options):
     annotations = dict(notes) | ({} if callers is None else {BRIDGE.name: callers})
     own = (system(network), GATEWAY, service("old", labels, annotations=annotations))
-    return Cluster("west", [*own, *objects], mode=RunMode.SPLIT, **options)
+    return Cluster("west", [*own, *objects], **{"mode": RunMode.ADDON, **options})

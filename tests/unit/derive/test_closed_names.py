@@ -1,9 +1,11 @@
 """A name that would skip a policy of the ordinary name is closed, until the policy covers it."""
 
+from functools import partial
+
 import pytest
 
-from peerd.model.changes import IstiodChange, ObjectChange
-from peerd.model.generated import GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.changes import ObjectChange
+from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.kube.attached import ALL_UNREADABLE, Attached
 from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, service_payload
@@ -33,12 +35,15 @@ SIDECAR = labelled(SERVER, {"security.istio.io/tlsMode": "istio", "networking.is
 ALLOW_GAPS = {"peering.peerd.io/policy-gaps": "allow"}
 
 
-def clusters(*objects, east=(), mode=RunMode.SPLIT, **options):
+def spanning(**options):
+    """Return the Service with the labels for a global name, and for an ordinary name that spans clusters."""
+    return labelled(reviews("global-only", **options), {"istio.io/global": "true"})
+
+
+def clusters(*objects, east=(), mode=RunMode.ADDON, **options):
     """West serves reviews behind its waypoint. East calls it, also by the ordinary name."""
     west = [*waypoint(), reviews(), SERVER, *objects]
-    return Mesh(
-        mode=mode, east=[reviews("global-only", behind="none"), *east], west=west, **options
-    ).clusters.values()
+    return Mesh(mode=mode, east=[spanning(behind="none"), *east], west=west, **options).clusters.values()
 
 
 def problems(cluster):
@@ -226,15 +231,8 @@ def test_what_cannot_be_read_closes():
     assert (west.generated[ENTRY].ports, codes(west)) == ((), ["PolicyKindForbidden"])
 
 
-def test_an_entry_outside_the_namespace_of_its_policies_is_closed():
-    _, west = clusters(policy(TO_SERVICE, TO_ENTRY))
-    west.apply([IstiodChange(IstiodFlags(False, "wrong"))])
-    assert west.generated["ServiceEntry/istio-system/autogen.shop.reviews"].ports == ()
-
-
-@pytest.mark.parametrize("mode", [RunMode.SPLIT, RunMode.BESIDE])
-def test_our_closed_name_does_not_lead_to_other_clusters_either(mode):
-    east, _ = clusters(reviews(behind="none"), east=[*waypoint(), reviews(), policy(TO_SERVICE)], mode=mode)
+def test_our_closed_name_does_not_lead_to_other_clusters_either():
+    east, _ = clusters(reviews(behind="none"), east=[*waypoint(), reviews(), policy(TO_SERVICE)])
     assert not east.workloads_of(f"shop/{HOST}")
     assert not any(isinstance(each, GeneratedWorkloadEntry) for each in east.generated.values())
     shown = service_conditions("east", list(east.federation.values()), problems(east))
@@ -249,14 +247,14 @@ def test_a_peer_cannot_turn_the_port_at_our_waypoint_into_plain_tcp():
 
 @pytest.mark.provokes("AddedNameClosed")
 def test_it_is_no_error_while_the_ordinary_name_spans_clusters():
-    east, west = clusters(reviews("global-only"), policy(TO_SERVICE))
+    east, west = clusters(spanning(), policy(TO_SERVICE))
     assert (ways(east, west), codes(west)) == ({False}, ["AddedNameClosed"])
     shown = service_conditions("east", list(east.federation.values()), ())
     assert [each.reason for each in shown if each.type == ROUTED] == ["AsUsual"]
 
 
 def test_a_closed_global_name_does_not_make_the_open_name_look_unserved():
-    both = [*waypoint(), reviews("global-only"), SERVER, policy(TO_SERVICE)]
+    both = [*waypoint(), spanning(), SERVER, policy(TO_SERVICE)]
     east, _ = clusters(*both, east=both)
     federated, *_ = service_conditions("east", list(east.federation.values()), ())
     assert federated.message.startswith(f"{ORDINARY} is served by clusters")
@@ -271,26 +269,10 @@ def _refusing(principal, *more, **options):
 def test_callers_with_placeholders_are_not_sent_to_a_deny_that_would_miss_them():
     """West has no link to east, and so knows nothing of its certificates."""
     principal, trusted = "east/ns/shop/sa/client", ["east", "west"]
-    east, west = clusters(_refusing(principal), trusted=trusted)
+    linked = partial(clusters, mode={"east": RunMode.STANDALONE, "west": RunMode.ADDON})
+    east, west = linked(_refusing(principal), trusted=trusted)
     assert not east.workloads_of(f"shop/{HOST}") + east.workloads_of(f"shop/{ORDINARY}")
     assert (codes(east), codes(west)) == (["PeerMissesCallers"], [])
-    assert ways(*clusters(_refusing(principal, f"{principal},*"), trusted=trusted)) == {True}
-    assert ways(*clusters(_refusing(principal, action="ALLOW"), trusted=trusted)) == {True}
-    assert ways(*clusters(_refusing(principal))) == {True}
-
-
-@pytest.mark.provokes("PolicyMissesCallers")
-@pytest.mark.parametrize(
-    "objects",
-    [
-        [_refusing("west/ns/shop/sa/client")],
-        [_refusing("cluster.local/ns/shop/sa/client"), reviews("cluster")],
-        [policy(TO_WAYPOINT, action="ALLOW", source={"notPrincipals": ["west/ns/shop/sa/client"]})],
-        [policy(TO_WAYPOINT, action="ALLOW", source={"namespaces": ["*st"]})],
-        [policy(source={"principals": ["west/ns/shop/sa/client"]}), reviews(behind="none"), SIDECAR],
-    ],
-)
-def test_a_policy_that_would_miss_our_own_callers_closes_the_ordinary_name_too(objects):
-    _, west = clusters(*objects, trusted=["east", "west"])
-    service = west.service(f"shop/{ORDINARY}")
-    assert (service.ports, service.waypoint, codes(west)) == ((), None, ["PolicyMissesCallers"])
+    assert ways(*linked(_refusing(principal, f"{principal},*"), trusted=trusted)) == {True}
+    assert ways(*linked(_refusing(principal, action="ALLOW"), trusted=trusted)) == {True}
+    assert ways(*linked(_refusing(principal))) == {True}

@@ -1,4 +1,4 @@
-"""The rows of docs/reference/features.md that are the same in every mode."""
+"""The rows of docs/reference/features.md that are the same in both modes."""
 
 import pytest
 
@@ -11,9 +11,7 @@ from tests.support.rigs.routing import SERVICE, Mesh, behind_waypoint, reviews, 
 from tests.unit.derive.builders import GLOBAL, waypoint
 from tests.unit.derive.sidecars import AMBIENT, GATEWAY, SIDECAR, USES_WAYPOINT, east
 
-pytestmark = pytest.mark.parametrize(
-    "mode", [RunMode.ADDON, RunMode.STANDALONE, RunMode.SPLIT, RunMode.BESIDE]
-)
+pytestmark = pytest.mark.parametrize("mode", [RunMode.ADDON, RunMode.STANDALONE])
 HOST, OLD = "old.shop.mesh.internal", "Service/shop/old"
 
 

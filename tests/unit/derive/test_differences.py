@@ -305,7 +305,7 @@ def test_too_many_selectors_are_equal_or_not_compared(selectors):
 # -- cost ------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.SPLIT, RunMode.BESIDE])
+@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
 def test_a_peers_policy_changes_nothing_that_is_pushed_or_written(mode):
     east, west = serving("east", mode=mode), serving("west")
     hear(east, west)

@@ -5,14 +5,13 @@ from fractions import Fraction
 import pytest
 
 from peerd.api.peering.v1 import peering_pb2
-from peerd.derive.routing.decision import FINER
 from peerd.model.federation import Freshness
-from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, encode_federated_service
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.reported import Reported
+from tests.support.rigs.addon import for_envoys
 from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, gateway
 
@@ -154,17 +153,13 @@ def test_endpoints_on_a_shared_network_are_drained_too():
     assert mesh.shares["west"] == pytest.approx(0.2, abs=0.05)
 
 
-def test_beside_istiod_the_generated_entries_have_the_weights():
-    mesh = Mesh(west=2, north=2, mode=RunMode.BESIDE)
-
-    def weights():
-        generated = mesh.east.generated.values()
-        return {each.cluster: each.weight for each in generated if isinstance(each, GeneratedWorkloadEntry)}
-
+def test_in_mode_addon_the_generated_entries_have_the_weights():
+    mesh = Mesh(west=2, north=2, mode=RunMode.ADDON)
     mesh.drain("west", "75")
-    assert weights() == {"west": round(FINER * 2 / 7), "north": FINER * 2}
+    weights = sorted(for_envoys(mesh.east, HOST).values())
+    assert weights[0] / sum(weights) == pytest.approx(1 / 8, abs=0.01)
     mesh.drain("west", "100")
-    assert weights() == {"north": 2}
+    assert len(for_envoys(mesh.east, HOST)) == 1
 
 
 @pytest.mark.parametrize("value", ["101", "-1", "50%", "1.5", "all", "007", " 50"])

@@ -123,8 +123,7 @@ def test_explain_follows_the_local_name_and_says_why_the_global_one_fails(cluste
     assert f"{cluster} has global names off" in mesh.explain(HOST, developer=developer).verdict
 
 
-@pytest.mark.parametrize("mode", ["standalone", "split", "beside", "both"])
 @pytest.mark.parametrize("value", ["off", "asked"])
-def test_other_modes_refuse_the_setting(mode, value):
+def test_mode_standalone_refuses_the_setting(value):
     with pytest.raises(ConfigError, match="use --mode addon"):
-        ServeConfig("kube", "state", mode=mode, global_names=value)
+        ServeConfig("kube", "state", global_names=value)

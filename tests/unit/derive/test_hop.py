@@ -7,12 +7,10 @@ import pytest
 
 from peerd.limits import HOP_LINKS
 from peerd.model.address import Locality
-from peerd.model.changes import IstiodChange, PeerChange
+from peerd.model.changes import PeerChange
 from peerd.model.federation import Trust
-from peerd.model.generated import GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.hop import is_hop
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
@@ -209,25 +207,15 @@ def test_on_a_flat_network_only_calls_through_a_gateway_take_the_hop():
     assert entrances(mesh, "flat") == REPLICAS
 
 
-@pytest.mark.provokes("HopBesideIstiod", "HopEnvoyTooOld", "HopPortTaken")
+@pytest.mark.provokes("HopEnvoyTooOld", "HopPortTaken")
 def test_a_hop_that_cannot_work_is_refused():
     for mesh, code in (
-        (Mesh(hop(), mode=RunMode.BESIDE), "HopBesideIstiod"),
         (Mesh(hop(), envoy_image="envoy:distroless-v1.36-latest"), "HopEnvoyTooOld"),
         (Mesh([*hop(), gateway(port=15007)]), "HopPortTaken"),
     ):
         assert codes(mesh) == {("own", code)}
         assert not mesh.east.hop_listeners
         assert not any("_hop" in name for name in mesh.east.addresses)
-
-
-def test_istiod_gets_the_same_entries():
-    mesh = Mesh([IstiodChange(IstiodFlags(safe=True))], mode=RunMode.SPLIT)
-    before = dict(mesh.east.generated)
-    assert any(isinstance(each, GeneratedWorkloadEntry) for each in before.values())
-    mesh.east.apply(hop())
-    assert entrances(mesh) == REPLICAS
-    assert mesh.east.generated == before
 
 
 @pytest.mark.provokes("HopTooManyLinks")

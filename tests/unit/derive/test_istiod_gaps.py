@@ -29,7 +29,7 @@ def judged(mode, *objects, version=()):
 def test_an_empty_selector_is_reported_only_next_to_an_istiod_that_ignores_it(open_, fixed):
     assert judged(RunMode.ADDON, DENY_ALL, STRICT, version=open_) == (["SelectorEmpty"] * 2, "suspect")
     assert judged(RunMode.ADDON, DENY_ALL, STRICT, version=fixed) == ([], "failed")
-    assert judged(RunMode.SPLIT, DENY_ALL, STRICT, version=open_) == ([], "failed")
+    assert judged(RunMode.STANDALONE, DENY_ALL, STRICT, version=open_) == ([], "failed")
 
 
 @pytest.mark.provokes("IstiodMayDropCondition")

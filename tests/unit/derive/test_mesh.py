@@ -180,9 +180,9 @@ def test_policies_that_are_mesh_wide_only_for_istio_are_reported():
 
 @pytest.mark.provokes("SystemNamespaceNotDiscovered")
 @pytest.mark.parametrize(
-    ("mode", "places"), [(RunMode.NO_API_SERVER, []), (RunMode.BESIDE, ["Namespace/istio-system"])]
+    ("mode", "places"), [(RunMode.NO_API_SERVER, []), (RunMode.ADDON, ["Namespace/istio-system"])]
 )
-def test_beside_istiod_selectors_that_exclude_the_system_namespace_are_reported(mode, places):
+def test_in_mode_addon_selectors_that_exclude_the_system_namespace_are_reported(mode, places):
     """istiod would ignore everything that peerd writes into that namespace."""
     mesh = config_map("discoverySelectors: [{matchLabels: {team: shop}}]")
     seen = from_scratch([system("net1"), mesh], Settings(mode=mode))

@@ -267,12 +267,11 @@ def selected_by(cluster, key):
     return dict(entry.selector), [each for each in remote if set(entry.selector) <= set(each.labels)]
 
 
-@pytest.mark.parametrize("network", ["west", "east"])
-def test_istiod_gives_each_name_only_its_own_endpoints(network):
+def test_istiod_gives_each_name_only_its_own_endpoints():
     own = [headless(annotations=ASKS), member(7)]
     link = remote_gateway("west", "west", "192.0.2.7")
     namespace = put("Namespace", kube_objects.namespace("shop"))
-    importer = Cluster("east", [system(network), link, namespace, SAFE, *own], mode=RunMode.BESIDE)
+    importer = Cluster("east", [system("west"), link, namespace, SAFE, *own], mode=RunMode.ADDON)
     importer.pull("west", west(headless(annotations=ASKS), member(0), member(1)))
     assert [each.weight for each in selected_by(importer, FIRST)[1]] == [1]
     assert sum(each.weight for each in selected_by(importer, OF_WEST)[1]) == 2
@@ -285,18 +284,17 @@ def test_istiod_gives_each_name_only_its_own_endpoints(network):
     assert remote == []
 
 
-@pytest.mark.provokes("NameNeedsPortNumbers", "NameOnlyForPeers", "NameNotForEnvoys")
+@pytest.mark.provokes("NameNeedsPortNumbers", "NameOnlyForPeers")
 @pytest.mark.parametrize(
-    ("mode", "target", "code", "made"),
+    ("target", "code", "made"),
     [
-        (RunMode.BESIDE, 8080, "NameOnlyForPeers", True),
-        (RunMode.BESIDE, "sql", "NameNeedsPortNumbers", False),
-        (RunMode.SPLIT, "sql", "NameNotForEnvoys", True),
+        (8080, "NameOnlyForPeers", True),
+        ("sql", "NameNeedsPortNumbers", False),
     ],
 )
-def test_what_istiod_cannot_select_is_told_on_the_service(mode, target, code, made):
+def test_what_istiod_cannot_select_is_told_on_the_service(target, code, made):
     db = headless(annotations=ASKS, ports=[{"port": 80, "targetPort": target}])
-    exporter = west(SAFE, db, member(0), member(1, labels={}), mode=mode)
+    exporter = west(SAFE, db, member(0), member(1, labels={}), mode=RunMode.ADDON)
     assert narrow(exporter) == ([FIRST, SECOND, OF_WEST] if made else [FIRST])
     (problem,) = [each for each in exporter.problems(PLACE) if each.code != "NoTargetPort"]
     assert problem == Reported(code, "west.db.shop.mesh.internal and 1 more")

@@ -3,11 +3,8 @@
 import pytest
 
 from peerd.model.mirror import SIDECARS, MirrorGateway, MirrorPod
-from peerd.model.mode import RunMode
-from tests.support.builders import kube_objects
 from tests.support.rigs.addon import ORDINARY, for_envoys, istiods_of, mesh_of, ours, with_sidecars
-from tests.support.rigs.clusters import put
-from tests.support.rigs.routing import ADDRESSES, HOST, Mesh, change, notes
+from tests.support.rigs.routing import ADDRESSES, HOST, change, notes
 from tests.support.rigs.tenants import gateway_with_hop
 
 OLD, NEW = (1, 31, 6), (1, 32, 0)
@@ -40,20 +37,3 @@ def test_the_gateway_is_shown_as_a_pod_only_to_an_istiod_that_needs_that(version
     pods = [record for record in mesh.east.mirrored.values() if isinstance(record, MirrorPod)]
     assert any(WEST in pod.addresses for pod in pods) == is_pod
     assert mesh.of_envoys(sidecar=True) == {"west": 3}
-
-
-@pytest.mark.provokes("LinkLacksSidecarPort")
-def test_without_mirrors_the_link_is_reported_until_it_has_the_port():
-    east = bridged(Mesh([ours()], mode=RunMode.SPLIT))
-    link = kube_objects.remote_gateway("west", "west", WEST)
-    link["spec"]["listeners"] = [
-        *link["spec"]["listeners"],
-        {"name": "sidecars", "port": 15443, "protocol": "TLS"},
-    ]
-    for step, is_reported in (
-        (istiods_of(OLD), False),
-        (istiods_of(NEW), True),
-        (put("Gateway", link), False),
-    ):
-        east.apply([step])
-        assert ("LinkLacksSidecarPort" in east.codes("Gateway/istio-system/west")) == is_reported

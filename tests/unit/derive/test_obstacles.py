@@ -159,11 +159,6 @@ def test_with_an_istiod_a_waypoint_is_advised():
     assert "use ambient, or put a waypoint" in obstacles(cluster)[0].fix
 
 
-def test_beside_istiod_a_waypoint_alone_is_not_advised():
-    cluster = east(REVIEWS, sidecar("a", "reviews", "10.5.0.1"), mode=RunMode.BESIDE)
-    assert "--mode=addon and put a waypoint" in obstacles(cluster)[0].fix
-
-
 @pytest.mark.provokes("OtherNetwork")
 def test_a_machine_in_another_network_is_said_not_to_be_offered():
     in_mesh = {"ambient.istio.io/redirection": "enabled"}

@@ -198,10 +198,10 @@ def test_harmless_address_changes_do_not_make_a_link_outdated(before, now):
     assert (east.used, east.link_problems) == ({f"{OLD}:15008"}, [])
 
 
-def test_beside_istiod_the_outdated_link_is_only_reported():
-    """peerd cannot replace the address, because istiod reads it from the Gateway."""
-    east = East(info(OLD), info(NEW), mode=RunMode.BESIDE)
-    east.probed(answering=(NEW,), silent=(OLD,))
+def test_in_mode_addon_the_outdated_link_is_only_reported():
+    """While the old address answers, mirrors keep it: Envoys may be unable to dial the new port."""
+    east = East(info(OLD), info(NEW), mode=RunMode.ADDON)
+    east.probed(answering=(NEW, OLD))
     assert {way.value for way in east.paths.values() if not way.spare} == {OLD}
     assert east.link_problems == [f"{MOVED}; istiod uses the old address until this is corrected"]
 

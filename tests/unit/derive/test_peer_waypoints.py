@@ -59,7 +59,7 @@ def test_equal_waypoints_call_the_pods_of_both_clusters(policies):
     [
         {"west": [DENY]},
         {"east": [DENY]},
-        {"mode": RunMode.SPLIT},
+        {"mode": RunMode.STANDALONE},
         {"ca": ""},
         {"west": [pod("plain", "reviews", "10.1.0.7", ambient=False)]},
         {"west": [reviews(**{"export-to": "east"})]},
@@ -98,7 +98,7 @@ def test_the_gateway_admits_a_waypoint_that_may_need_our_pods():
     write(west, UNREADY)
     learn(east, west)
     assert gateway(east) == "enters"
-    assert gateway(linked([DENY], mode=RunMode.SPLIT)[0]) == "enters"
+    assert gateway(linked([DENY], mode=RunMode.STANDALONE)[0]) == "enters"
 
 
 def test_a_new_rule_for_callers_holds_while_the_callers_peerd_is_away():
@@ -238,7 +238,7 @@ def test_a_waypoint_never_stands_in_if_a_service_is_not_shared_or_would_lose_a_p
 
 
 def test_where_peerd_serves_the_ztunnels_only_the_shared_service_leaves_a_dead_waypoint():
-    _, west = linked([SHARED_WAYPOINT], [SHARED_WAYPOINT, DEAD_WAYPOINT, LOCAL], mode=RunMode.SPLIT)
+    _, west = linked([SHARED_WAYPOINT], [SHARED_WAYPOINT, DEAD_WAYPOINT, LOCAL], mode=RunMode.STANDALONE)
     assert (calls_peer(west, WAYPOINT), west.federation[NAME].effect) == (False, Effect.MOVED)
 
 
@@ -273,7 +273,7 @@ def test_a_waypoint_without_pods_behind_it_stands_in_and_calls_ours(loss):
         {"west": [DENY]},
         {"west": [UNREADY]},
         {"west": [DENY, UNREADY, service("reviews", GLOBAL, ports=[HTTP])]},
-        {"west": [DENY, UNREADY], "mode": RunMode.SPLIT},
+        {"west": [DENY, UNREADY], "mode": RunMode.STANDALONE},
     ],
     ids=["Pods of its own", "other policies", "no waypoint", "another mode"],
 )
@@ -341,7 +341,7 @@ def test_the_hop_leads_to_a_stand_in_that_has_only_our_pods():
 
 
 def test_our_waypoint_takes_no_hop_to_a_gateway_that_would_not_recognise_it():
-    east, _ = with_hop([UNREADY], mode=RunMode.SPLIT)
+    east, _ = with_hop([UNREADY], mode=RunMode.STANDALONE)
     (address,) = for_envoys(east, ORDINARY)
     assert address.endswith(":15008")
     assert "HopNotForEnvoys" in east.codes("Gateway/istio-system/own")

@@ -102,7 +102,7 @@ def test_policies_of_pods(random, namespace):
         [each, attached("PeerAuthentication", namespace=namespace, mtls=mtls, **random.choice(EVERY_POD))]
         for each in spellings(random, ATTRIBUTES, EVERY_POD, namespace)
     )
-    one, other = meshes(RunMode.SPLIT, *variants, behind="none")
+    one, other = meshes(RunMode.STANDALONE, *variants, behind="none")
     assert readings(one) == readings(other)
 
 
@@ -122,7 +122,7 @@ def test_policies_of_waypoints(random, target):
 def test_a_peers_waypoint_stands_in_with_another_spelling_and_with_an_earlier_release():
     def stands_in(theirs, **told):
         mesh = Mesh(
-            mode=RunMode.SPLIT,
+            mode=RunMode.STANDALONE,
             east=[CLIENT, *waypoint(ready=False), reviews(), in_when],
             west=[SERVER, *waypoint(), reviews(), theirs],
         )

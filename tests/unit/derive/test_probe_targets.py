@@ -4,18 +4,19 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.model.changes import FailedTunnelsChange, GatewayReading
-from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress, ProbedLink
 from peerd.peering.core.resources import decode_peer_info, peer_info_payload
 from peerd.publish.service_conditions import ROUTED
 from tests.support.builders import kube_objects
+from tests.support.rigs.addon import Addon
 from tests.support.rigs.clusters import pod, put, service
 from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
     GOOD,
     HALVES,
+    HOST,
     Mesh,
     behind_waypoint,
     change,
@@ -55,14 +56,11 @@ def test_a_failing_service_loses_its_calls_but_not_its_probes_or_its_last_path(f
     assert (mesh.shares(), mesh.conditions()[ROUTED][0]) == (HALVES, "False, NoWay")
 
 
-@pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.SPLIT])
-def test_istiod_gets_no_entries_of_a_failing_service(mode):
-    mesh = Mesh(mode=mode)
+def test_istiod_gets_no_endpoints_of_a_failing_service():
+    mesh = Addon()
     assert probed(mesh)["shop/reviews"].host == LOCAL_HOST
     fail(mesh, "west")
-    entries = [key for key, each in mesh.east.generated.items() if isinstance(each, GeneratedWorkloadEntry)]
-    assert entries
-    assert all("north" in key for key in entries)
+    assert set(mesh.percent(HOST)) == set(mesh.of_envoys(HOST)) == {"north"}
 
 
 @pytest.mark.parametrize("host", ["reviews_shop_svc_cluster_local", "reviews_shop_mesh_internal"])
@@ -105,7 +103,7 @@ def test_gateway_pods_are_read_only_if_no_call_can_enter_unseen():
         tree["spec"]["serviceAccountName"] = name
         return put("Pod", tree)
 
-    east = Mesh(mode=RunMode.BESIDE).east
+    east = Mesh(mode=RunMode.STANDALONE).east
     ours = [
         gateway("ours", "istio-eastwest"),
         replica("ours", "10.0.0.8"),

@@ -23,7 +23,7 @@ def east(*objects, peer=None, **settings):
 
 
 def flat(name, *objects):
-    return Cluster(name, [system("east-net"), REVIEWS, POD, *objects], mode=RunMode.SPLIT)
+    return Cluster(name, [system("east-net"), REVIEWS, POD, *objects], mode=RunMode.ADDON)
 
 
 def with_second(first, second, lineage=""):
@@ -52,9 +52,6 @@ INPUTS = {
         peer=west(system("west", MEMBER), ACME),
     ),
     "WaypointSkipsUnreadyPods": lambda: east(*WAYPOINT, service("a", GUARDED, publishNotReadyAddresses=True)),
-    "WaypointsNeedSplit": lambda: east(
-        peer=flat("west", *WAYPOINT, service("reviews", GUARDED)), mode=RunMode.BESIDE
-    ),
     "SteeringSkipsSidecars": lambda: east(
         service("old", GLOBAL, annotations=SHARES), peer=sidecars.west(sidecars.SIDECAR, callers=None)
     ),

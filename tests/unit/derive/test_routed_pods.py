@@ -143,6 +143,6 @@ def test_older_releases_and_other_modes_see_no_endpoint():
     payload = service_payload(export)
     assert not peering_pb2.FederatedService.FromString(payload).capacity
     assert count_healthy(decode_capacity(export, split_summary(payload)[1]).capacity) == 2
-    east = new_cluster("east", "west", [UNREADY, NO_WAYPOINT], mode=RunMode.SPLIT)
+    east = new_cluster("east", "west", [UNREADY, NO_WAYPOINT], mode=RunMode.STANDALONE)
     settle(east, west)
     assert not calls_peer(east)

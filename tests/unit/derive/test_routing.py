@@ -7,7 +7,6 @@ from peerd.model.address import Locality
 from peerd.model.changes import ImportedWorkloadChange, PeerChange
 from peerd.model.diagnostic import Level
 from peerd.model.federation import Freshness, PeerView
-from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import DATA_PLANE, Affected, Effect, Probed, ProbedAddress, Reason
@@ -15,6 +14,7 @@ from peerd.observe.page import verdicts
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
 from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import RefusedError
+from tests.support.rigs.addon import Addon
 from tests.support.rigs.clusters import gone, put, remote_gateway, service, system
 from tests.support.rigs.routing import (
     ADDRESSES,
@@ -146,12 +146,10 @@ def test_each_name_of_a_service_keeps_its_own_last_path():
     assert mesh.east.affected == {"istio-system/north": Affected(moved=1, failing=1)}
 
 
-@pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.SPLIT])
-def test_istiod_gets_no_entries_of_a_dead_cluster(mode):
-    mesh = Mesh(mode=mode)
+def test_istiod_gets_no_endpoints_of_a_dead_cluster():
+    mesh = Addon()
     mesh.probed("north", FAILING)
-    entries = [each for each in mesh.east.generated.values() if isinstance(each, GeneratedWorkloadEntry)]
-    assert {each.cluster for each in entries} == {"west"}
+    assert set(mesh.percent(HOST)) == set(mesh.of_envoys(HOST)) == {"west"}
 
 
 # -- addresses -----------------------------------------------------------------------------------------------

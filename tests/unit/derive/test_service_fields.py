@@ -70,7 +70,7 @@ def test_a_single_stack_service_is_called_on_its_family(families, address, kept,
     assert exporter.service(NAME).ip_families is kept
     both = near(exporter, service("reviews", GLOBAL_ONLY, ipFamilies=["IPv4", "IPv6"]))
     assert both.service(NAME).ip_families is both.service(LOCAL).ip_families is kept
-    generated = near(exporter, SAFE, mode=RunMode.BESIDE).generated
+    generated = near(exporter, SAFE, mode=RunMode.ADDON).generated
     assert [each.address for key, each in generated.items() if key.startswith("Workload")] == [address]
 
 
@@ -93,7 +93,7 @@ def test_two_families_in_one_network_are_a_conflict_that_our_service_wins():
 
 
 @pytest.mark.provokes("UnreadyPodsSkipped", "IpFamilyIgnored")
-@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.SPLIT, RunMode.BESIDE])
+@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
 def test_fields_that_a_service_entry_lacks_are_told_with_an_istiod(mode):
     reviews = service("reviews", GLOBAL, ipFamilies=["IPv4"], publishNotReadyAddresses=True)
     cluster = Cluster("west", [system("west"), SAFE, reviews, UNREADY], mode=mode)

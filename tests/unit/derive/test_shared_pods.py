@@ -35,7 +35,7 @@ SHAPES = {
     "waypoint": {"labels": GUARDED},
     "weights": {"annotations": notes(weights="east=1,west=3")},
     "export-to": {"annotations": notes(export_to="east")},
-    "split": {"mode": RunMode.SPLIT, "flat": True},
+    "standalone": {"mode": RunMode.STANDALONE, "flat": True},
 }
 
 

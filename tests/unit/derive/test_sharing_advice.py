@@ -13,7 +13,7 @@ from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.beside import SAFE
 from tests.support.rigs.addon import BY_RULE, IN_MESH, ORDINARY, mesh_of, ours
 from tests.support.rigs.clusters import config_map, namespace, put
-from tests.support.rigs.routing import HOST, SERVICE, Mesh, notes, pods, reviews
+from tests.support.rigs.routing import SERVICE, Mesh, notes, pods, reviews
 
 SCOPE, TAKEOVER = "solo.io/service-scope", "solo.io/service-takeover"
 GLOBAL, LOCAL = {SCOPE: "global"}, {SCOPE: "cluster"}
@@ -115,11 +115,11 @@ def test_the_advice_also_works_without_global_names(labels, annotations):
     assert set(mesh.percent()) == PEERS
 
 
-@pytest.mark.parametrize("mode", [mode for mode in RunMode if mode.writes_objects])
+@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
 def test_in_each_mode_the_advised_label_works_without_a_problem(mode):
     mesh = in_mode(mode)
     follow(mesh, {})
-    assert reached(mesh, HOST if mode in {RunMode.BESIDE, RunMode.BOTH} else ORDINARY) == PEERS
+    assert reached(mesh, ORDINARY) == PEERS
     assert mesh.east.exports
     assert mesh.east.codes(SERVICE) == []
 

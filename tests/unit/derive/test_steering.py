@@ -5,11 +5,9 @@ from collections import Counter
 import pytest
 
 from peerd.limits import STEERED_CLUSTERS
-from peerd.model.address import Workload
-from peerd.model.changes import ImportedWorkloadChange, IstiodChange, PeerChange
+from peerd.model.changes import ImportedWorkloadChange, PeerChange
 from peerd.model.diagnostic import Level
 from peerd.model.federation import Freshness, PeerView
-from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Reason
@@ -473,39 +471,3 @@ def test_our_waypoint_keeps_calls_here_and_its_stand_in_follows_the_weights():
     assert "SteeringBehindWaypoint" in mesh.east.codes(SERVICE)
     mesh.east.apply(behind_waypoint("east", ready=False))
     assert percent(mesh) == {"west": 80, "north": 20}
-
-
-def as_istiod_weighs(mesh):
-    """Return the ServiceEntry's traffic distribution, and the weight of each cluster. A Pod weighs 1."""
-    generated = mesh.east.generated.values()
-    (entry,) = (each for each in generated if isinstance(each, GeneratedServiceEntry))
-    ours = (each for name, each in mesh.east.addresses.items() if name.startswith("east//Pod/"))
-    weights = Counter(each.cluster_id for each in ours if isinstance(each, Workload) and not each.status)
-    for each in generated:
-        if isinstance(each, GeneratedWorkloadEntry):
-            weights[each.cluster] += each.weight
-    shares = {cluster: round(100 * weight / weights.total()) for cluster, weight in weights.items()}
-    return dict(entry.annotations)["networking.istio.io/traffic-distribution"], shares
-
-
-@pytest.mark.provokes("WeightsTooCoarse")
-@NETWORKS
-@pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.SPLIT])
-def test_istiod_gets_weights_relative_to_our_pods_and_coarse_ones_are_told(mode, flat):
-    mesh = Mesh([*reviews("east"), steered(weights="east=90,west=10")], flat=flat, mode=mode)
-    mesh.east.apply([IstiodChange(IstiodFlags(True))])
-    assert as_istiod_weighs(mesh) == ("Any", {"east": 100})
-    assert "WeightsTooCoarse" in mesh.east.codes(SERVICE)
-    scale(mesh, "east", 9)
-    assert as_istiod_weighs(mesh) == ("Any", {"east": 90, "west": 10})
-    mesh.east.apply([steered(weights="west=30,north=70")])
-    assert as_istiod_weighs(mesh) == ("Any", {"east": 0, "west": 30, "north": 70})
-    assert not mesh.east.problems(SERVICE)
-
-
-@pytest.mark.provokes("SteeringSharesSelector")
-def test_beside_istiod_services_with_one_selector_are_told_that_they_share_their_annotations():
-    wide = service("wide", GLOBAL, selector={"app": "reviews"})
-    east = [*reviews("east"), steered(failover="west"), wide, IstiodChange(IstiodFlags(True))]
-    mesh = Mesh(east, objects=lambda name: [*reviews(name), wide], mode=RunMode.BESIDE)
-    assert Reported("SteeringSharesSelector", "shop/wide") in mesh.east.problems(SERVICE)

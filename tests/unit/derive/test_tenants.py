@@ -55,8 +55,7 @@ def untouched(mode):
     ("mode", "home"),
     [
         (RunMode.STANDALONE, "east"),
-        (RunMode.SPLIT, "east"),
-        (RunMode.SPLIT, "elder"),
+        (RunMode.STANDALONE, "elder"),
         *((RunMode.ADDON, home) for home in ("east", "far", "elder")),
     ],
 )
@@ -66,12 +65,14 @@ def test_nothing_that_a_tenant_writes_changes_what_others_have(mode, home, objec
     check(mode, home, objects)
 
 
+@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
 @pytest.mark.parametrize("way", random_tenants.WAYS)
-def test_no_way_to_export_an_address_of_others_changes_what_they_have(way):
+def test_no_way_to_export_an_address_of_others_changes_what_they_have(mode, way):
     """Random examples would miss some of these pairs."""
-    for address in (*ADDRESSES, "10.2.0.1"):
-        check(RunMode.SPLIT, "east", random_tenants.exported(way, address, created=random_tenants.OLD))
-    check(RunMode.SPLIT, "elder", random_tenants.exported(way, "10.2.0.1"))
+    # With an istiod, an older entry removes the peer's Pod that has its address (SECURITY.md).
+    for address in ADDRESSES if mode.has_istiod else (*ADDRESSES, "10.2.0.1"):
+        check(mode, "east", random_tenants.exported(way, address, created=random_tenants.OLD))
+    check(mode, "elder", random_tenants.exported(way, "10.2.0.1"))
 
 
 def check(mode, home, objects):

@@ -148,7 +148,7 @@ def test_the_default_trust_domain_refuses_others_after_their_link_is_gone(remain
 def test_where_istiod_serves_the_ztunnels_a_link_says_that_its_unlisted_domain_is_admitted():
     notes = {"gateway.istio.io/trust-domain": "north"}
     link = remote_gateway("north", "flat", "198.51.100.2", control=15012, annotations=notes)
-    cluster = Cluster("west", [link], mode=RunMode.BESIDE)
+    cluster = Cluster("west", [link], mode=RunMode.ADDON)
     for network, listed, is_reported in (("flat", [], True), ("flat", ["north"], False), ("own", [], False)):
         cluster.apply([system(network), listing(*listed)])
         assert ("UnlistedMayCall" in cluster.codes(f"Gateway/{link.key}")) == is_reported
