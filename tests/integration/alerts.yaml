@@ -445,3 +445,73 @@ tests:
                 Calls on it are slow or fail. They leave the peer only if other clusters have enough Pods.
                 `peerd status` shows the loss, and the names whose calls stay.
               runbook_url: docs/platform/bad-networks.md#lost-packets
+
+  - name: only a gateway's lasting troubles have alerts, and not those of Istio's Envoys
+    interval: 1m
+    input_series:
+      - {series: 'up{peerd_gateway="mesh/bad"}', values: 0x20}
+      - {series: 'envoy_cluster_upstream_rq_active_overflow{peerd_gateway="mesh/bad",envoy_cluster_name="web_shop_svc_cluster_local_80"}', values: 0+9x20}
+      - {series: 'envoy_listener_ssl_fail_verify_error{peerd_gateway="mesh/bad"}', values: 0+1x20}
+      - {series: 'envoy_listener_ssl_fail_verify_san{peerd_gateway="mesh/bad"}', values: 0x20}
+      - {series: 'envoy_cluster_upstream_rq_xx{peerd_gateway="mesh/bad",envoy_cluster_name="web_shop_svc_cluster_local_80",envoy_response_code_class="5"}', values: 0+10x20}
+      - {series: 'envoy_cluster_upstream_rq_xx{peerd_gateway="mesh/bad",envoy_cluster_name="web_shop_svc_cluster_local_80",envoy_response_code_class="2"}', values: 0+30x20}
+      - {series: 'envoy_cluster_upstream_cx_connect_fail{peerd_gateway="mesh/bad",envoy_cluster_name="web_shop_svc_cluster_local_80"}', values: 0+40x20}
+      - {series: 'envoy_listener_downstream_cx_active{peerd_gateway="mesh/bad",envoy_listener_address="15008"}', values: 16000x20}
+      - {series: 'envoy_listener_downstream_cx_active{peerd_gateway="mesh/bad",envoy_listener_address="15012"}', values: 2000x20}
+      # One replica is down, one burst is refused, retries hide a bad Pod, and a Service is scaled to zero.
+      - {series: 'up{peerd_gateway="mesh/good",instance="a"}', values: 0x20}
+      - {series: 'up{peerd_gateway="mesh/good",instance="b"}', values: 1x20}
+      - {series: 'envoy_listener_downstream_global_cx_overflow{peerd_gateway="mesh/good"}', values: 0x11 500x9}
+      - {series: 'envoy_cluster_upstream_rq_xx{peerd_gateway="mesh/good",envoy_cluster_name="web_shop_svc_cluster_local_80",envoy_response_code_class="5"}', values: 0+1x20}
+      - {series: 'envoy_cluster_upstream_rq_xx{peerd_gateway="mesh/good",envoy_cluster_name="web_shop_svc_cluster_local_80",envoy_response_code_class="2"}', values: 0+99x20}
+      - {series: 'envoy_cluster_upstream_cx_connect_fail{peerd_gateway="mesh/good",envoy_cluster_name="web_shop_svc_cluster_local_80"}', values: 0+40x20}
+      - {series: 'envoy_cluster_upstream_rq_xx{peerd_gateway="mesh/good",envoy_cluster_name="idle_shop_svc_cluster_local_80",envoy_response_code_class="5"}', values: 0+9x20}
+      - {series: 'envoy_cluster_upstream_cx_connect_fail{peerd_gateway="mesh/good",envoy_cluster_name="idle_shop_svc_cluster_local_80"}', values: 0x20}
+      - {series: 'envoy_overload_envoy_resource_monitors_fixed_heap_pressure{peerd_gateway="mesh/good"}', values: 36x20}
+      - {series: 'envoy_cluster_upstream_rq_active_overflow{pod="waypoint"}', values: 0+9x20}
+    alert_rule_test:
+      - {alertname: PeerdGatewayDown, eval_time: 2m, exp_alerts: []}
+      - {alertname: PeerdGatewayRefusesConnections, eval_time: 2m, exp_alerts: []}
+      - {alertname: PeerdGatewayRefusesCertificates, eval_time: 2m, exp_alerts: []}
+      - {alertname: PeerdGatewayCannotReachPods, eval_time: 2m, exp_alerts: []}
+      - {alertname: PeerdGatewayNearLimit, eval_time: 2m, exp_alerts: []}
+      - alertname: PeerdGatewayDown
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {peerd_gateway: mesh/bad, severity: critical}
+            exp_annotations:
+              summary: No replica of gateway mesh/bad answers Prometheus
+              description: Unless only its metrics are blocked, other clusters can neither call this one nor reach its peerd.
+              runbook_url: docs/platform/gateway-alerts.md#no-replica-answers
+      - alertname: PeerdGatewayRefusesConnections
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {peerd_gateway: mesh/bad, limit: gateway_tunnels, severity: critical}
+            exp_annotations:
+              summary: Gateway mesh/bad is at its limit gateway_tunnels
+              description: It refuses or resets connections of other clusters. Give it more replicas or memory.
+              runbook_url: docs/platform/gateway-alerts.md#the-gateway-is-at-a-limit
+      - alertname: PeerdGatewayRefusesCertificates
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {peerd_gateway: mesh/bad, severity: warning}
+            exp_annotations:
+              summary: Gateway mesh/bad refuses the certificates of callers
+              description: They have expired, or have a root or a trust domain that this cluster does not accept.
+              runbook_url: docs/platform/gateway-alerts.md#certificates-are-refused
+      - alertname: PeerdGatewayCannotReachPods
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {peerd_gateway: mesh/bad, envoy_cluster_name: web_shop_svc_cluster_local_80, severity: warning}
+            exp_annotations:
+              summary: Gateway mesh/bad cannot connect to the Pods of web_shop_svc_cluster_local_80
+              description: 25% of the new tunnels from other clusters fail, because ready Pods refuse the connection or do not answer.
+              runbook_url: docs/platform/gateway-alerts.md#pods-refuse-connections
+      - alertname: PeerdGatewayNearLimit
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {peerd_gateway: mesh/bad, limit: gateway_connections, severity: warning}
+            exp_annotations:
+              summary: Gateway mesh/bad is near its limit gateway_connections
+              description: A replica has reached 90% of it. Give the gateway more replicas or memory.
+              runbook_url: docs/platform/gateway-alerts.md#the-gateway-is-at-a-limit

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import yaml
 
-from peerd.limits import LIMITS
+from peerd.limits import GATEWAY_CONNECTIONS, GATEWAY_STALLED_PERCENT, GATEWAY_TUNNELS, LIMITS
 from tests.support.helm import promtool, template
-from tests.support.oracles.prometheus import ALERTS
+from tests.support.oracles.prometheus import ALERTS, board
 
 CASES = Path(__file__).parent / "alerts.yaml"
 
@@ -40,3 +40,12 @@ def test_no_limit_raises_an_alert_if_work_only_waits():
     waiting = (limit for limit in LIMITS if re.search(r"\bwait\b|take turns", limit.effect))
     pacing = {limit.name for limit in waiting if not re.search("refused|closed", limit.effect)}
     assert pacing <= set(pattern.split("|")) <= {limit.name for limit in LIMITS}
+
+
+def test_the_gateways_alerts_and_panels_divide_by_its_real_limits():
+    values = {
+        each.name: each.value for each in (GATEWAY_CONNECTIONS, GATEWAY_STALLED_PERCENT, GATEWAY_TUNNELS)
+    }
+    for text in (ALERTS.read_text(), " ".join(board(gateway=True))):
+        used = {name: int(value) for value, name in re.findall(r'/ (\d+)(?: > 0)?, "limit", "(\w+)"', text)}
+        assert used == values

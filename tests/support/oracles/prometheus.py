@@ -49,16 +49,18 @@ class Recording:
         return inputs
 
 
-def board(*, ztunnel: bool = False) -> list[str]:
+def board(*, ztunnel: bool = False, gateway: bool = False) -> list[str]:
     """Return the dashboard's expressions about peerd, as Grafana sends them.
 
-    If *ztunnel* is true, return those about ztunnel instead.
+    If *ztunnel* or *gateway* is true, return those about that program instead.
     """
     panels = json.loads(BOARD.read_text())["panels"]
     queries = [target["expr"] for panel in panels for target in panel.get("targets", ())]
     for name, value in (("$__rate_interval", "1m"), ("$cluster", ".*"), ("$peer", ".*")):
         queries = [each.replace(name, value) for each in queries]
-    return [each for each in queries if ("istio_tcp" in each) is ztunnel]
+    return [
+        each for each in queries if ("istio_tcp" in each, "peerd_gateway!=" in each) == (ztunnel, gateway)
+    ]
 
 
 def check_traffic(

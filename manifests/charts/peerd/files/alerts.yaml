@@ -315,3 +315,77 @@ groups:
             Errors in objects that peerd has reported for 15 minutes: {{ $value }}. Other objects are not affected.
             `/debug/diagnostics` names code, object, field and fix.
           runbook_url: docs/platform/troubleshooting.md#an-object-has-no-effect
+
+      # The chart's PodMonitor gives the metrics of a gateway's Envoy the label peerd_gateway.
+      - alert: PeerdGatewayDown
+        expr: max by (cluster, peerd_gateway) (up{peerd_gateway!=""}) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No replica of gateway {{ $labels.peerd_gateway }} answers Prometheus
+          description: Unless only its metrics are blocked, other clusters can neither call this one nor reach its peerd.
+          runbook_url: docs/platform/gateway-alerts.md#no-replica-answers
+
+      - alert: PeerdGatewayRefusesConnections
+        expr: |-
+          sum by (cluster, peerd_gateway, limit) (
+            label_replace(rate(envoy_listener_downstream_global_cx_overflow{peerd_gateway!=""}[2m]) > 0, "limit", "gateway_connections", "", "")
+            or label_replace(rate(envoy_listener_downstream_cx_overload_reject{peerd_gateway!=""}[2m]) > 0, "limit", "gateway_full", "", "")
+            or label_replace(rate(envoy_http_downstream_rq_overload_close{peerd_gateway!=""}[2m]) > 0, "limit", "gateway_full", "", "")
+            or label_replace(rate(envoy_envoy_overload_actions_reset_high_memory_stream_count{peerd_gateway!=""}[2m]) > 0, "limit", "gateway_stalled", "", "")
+            or label_replace(rate(envoy_cluster_upstream_rq_pending_overflow{peerd_gateway!=""}[2m]) > 0, "limit", "gateway_tunnels", "", "")
+            or label_replace(rate(envoy_cluster_upstream_rq_active_overflow{peerd_gateway!=""}[2m]) > 0, "limit", "gateway_tunnels", "", "")
+          )
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: Gateway {{ $labels.peerd_gateway }} is at its limit {{ $labels.limit }}
+          description: It refuses or resets connections of other clusters. Give it more replicas or memory.
+          runbook_url: docs/platform/gateway-alerts.md#the-gateway-is-at-a-limit
+
+      # Scanners and the checks of load balancers show no certificate, so they do not count.
+      - alert: PeerdGatewayRefusesCertificates
+        expr: |-
+          sum by (cluster, peerd_gateway) (
+            rate(envoy_listener_ssl_fail_verify_error{peerd_gateway!=""}[5m])
+            + rate(envoy_listener_ssl_fail_verify_san{peerd_gateway!=""}[5m])
+          ) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Gateway {{ $labels.peerd_gateway }} refuses the certificates of callers
+          description: They have expired, or have a root or a trust domain that this cluster does not accept.
+          runbook_url: docs/platform/gateway-alerts.md#certificates-are-refused
+
+      # A name without a ready Pod also gets 503, but has no failed connection. PeerdServiceDown tells of that.
+      - alert: PeerdGatewayCannotReachPods
+        expr: |-
+          sum by (cluster, peerd_gateway, envoy_cluster_name) (
+            rate(envoy_cluster_upstream_rq_xx{peerd_gateway!="",envoy_cluster_name=~".+_[0-9]+",envoy_response_code_class="5"}[2m])
+          )
+          / sum by (cluster, peerd_gateway, envoy_cluster_name) (rate(envoy_cluster_upstream_rq_xx{peerd_gateway!=""}[2m])) > 0.05
+          and sum by (cluster, peerd_gateway, envoy_cluster_name) (
+            rate(envoy_cluster_upstream_cx_connect_fail{peerd_gateway!=""}[2m])
+          ) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: Gateway {{ $labels.peerd_gateway }} cannot connect to the Pods of {{ $labels.envoy_cluster_name }}
+          description: >-
+            {{ $value | humanizePercentage }} of the new tunnels from other clusters fail, because ready Pods refuse
+            the connection or do not answer.
+          runbook_url: docs/platform/gateway-alerts.md#pods-refuse-connections
+
+      - alert: PeerdGatewayNearLimit
+        expr: |-
+          max by (cluster, peerd_gateway, limit) (
+            label_replace(envoy_overload_envoy_resource_monitors_fixed_heap_pressure{peerd_gateway!=""} / 45, "limit", "gateway_stalled", "", "")
+            or label_replace(sum without (envoy_listener_address) (envoy_listener_downstream_cx_active{peerd_gateway!=""}) / 20000, "limit", "gateway_connections", "", "")
+            or label_replace(envoy_cluster_upstream_cx_active{peerd_gateway!=""} / 50000 > 0, "limit", "gateway_tunnels", "", "")
+          ) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Gateway {{ $labels.peerd_gateway }} is near its limit {{ $labels.limit }}
+          description: A replica has reached {{ $value | humanizePercentage }} of it. Give the gateway more replicas or memory.
+          runbook_url: docs/platform/gateway-alerts.md#the-gateway-is-at-a-limit
