@@ -9,7 +9,6 @@ import json
 
 import pytest
 
-from peerd.identity import pem
 from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, pod
 from tests.support.rigs.checked_pair import (
     GLOBAL,
@@ -19,7 +18,7 @@ from tests.support.rigs.checked_pair import (
     ztunnel_daemon_set,
 )
 from tests.support.rigs.kube_cluster import ZTUNNEL
-from tests.support.rigs.old_peerd import BEFORE_COMMANDS, unpack
+from tests.support.rigs.last_release import unpack
 from tests.support.rigs.operated import peerd, write_kubeconfig
 
 NODES = "istio-nodes"
@@ -37,9 +36,9 @@ async def kubeconfig(two_api_servers, new_api_server, mesh, tmp_path):
     for name, cluster in clusters.items():
         for other in ("west", "north") if name == "hub" else ("hub",):
             cluster.api.admin.create(link(cluster, clusters[other]))
-        await asyncio.to_thread(write_objects, cluster, pem.write_certificates(mesh.issuer.certificate))
-    # west is being upgraded: one replica still runs the old version.
-    old = clusters["west"].start("west-1", code=unpack(BEFORE_COMMANDS, tmp_path / "old"))
+        await asyncio.to_thread(write_objects, cluster)
+    # west is being upgraded: one replica still runs the last release.
+    old = clusters["west"].start("west-1", code=unpack(tmp_path / "old"))
     await asyncio.gather(*(cluster.start(f"{name}-0") for name, cluster in clusters.items()), old)
     for name, cluster in clusters.items():
         await cluster.start_kubelet(**({"istio.io/rev": "blue"} if name == "hub" else {}))
@@ -53,16 +52,10 @@ def link(here, other):
     return tree
 
 
-def write_objects(cluster, root):
-    """Create the objects of other programs, and list the trust domains for peerd and for its old version."""
+def write_objects(cluster):
+    """Create the objects of other programs, and list the trust domains."""
     admin, is_hub = cluster.api.admin, cluster.name == "hub"
-    mesh = {
-        "trustDomain": DOMAINS[cluster.name],
-        "caCertificates": [
-            {"pem": root.decode(), "trustDomains": [domain]}
-            for domain in sorted(set(DOMAINS.values()) - {DOMAINS[cluster.name]})
-        ],
-    }
+    mesh = {"trustDomain": DOMAINS[cluster.name]}
     name = "istio-blue" if is_hub else "istio"
     admin.create(kube_object("ConfigMap", name, SYSTEM, data={"mesh": json.dumps(mesh)}))
     for number, domain in enumerate(sorted(set(DOMAINS.values()))):
