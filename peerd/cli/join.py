@@ -19,7 +19,7 @@ from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
 from peerd.model.config import GLOBAL_NAMES
-from peerd.model.documents import UnreadableFileError, read_settings
+from peerd.model.documents import UnreadableFileError, read_settings, without_duplicates
 from peerd.model.key_values import sha256
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import FINDINGS
@@ -406,11 +406,12 @@ def _check_contexts(option: str, given: Collection[str], clusters: Collection[Cl
 def read_values(file: IO[bytes]) -> dict[str, Any]:
     fix = f"write Helm values below the keys {' and '.join(NAMES)}, at the top or below {CONTEXTS}.CONTEXT"
     try:
-        values = msgspec.json.decode(
-            msgspec.json.encode(read_settings(file.read()) or {}), type=dict[str, dict[str, Any]]
-        )
+        tree = without_duplicates(read_settings(file.read()))
+        values = msgspec.json.decode(msgspec.json.encode(tree or {}), type=dict[str, dict[str, Any]])
         own = msgspec.convert(values.get(CONTEXTS, {}), dict[str, dict[str, dict[str, Any]]])
-    except (UnreadableFileError, msgspec.ValidationError, TypeError) as error:
+    except UnreadableFileError as error:
+        fail(f"--values {file.name}: {error}")
+    except (msgspec.ValidationError, TypeError) as error:
         fail(f"--values {file.name}: {error}; {fix}")
     if unknown := sorted((values.keys() - {CONTEXTS}).union(*own.values()).difference(NAMES)):
         fail(f"--values {file.name}: {unknown[0]}: is unknown; {fix}")

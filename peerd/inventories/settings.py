@@ -1,7 +1,6 @@
 """The file that `--inventories` names: what each inventory reads, and where it may write."""
 
 import re
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated
 
@@ -9,7 +8,7 @@ import msgspec
 
 from peerd.files import read_file
 from peerd.model import forms
-from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
+from peerd.model.documents import UnreadableFileError, read_settings, without_duplicates
 from peerd.model.forms import ConfigError, Form
 from peerd.model.record import Record
 
@@ -75,7 +74,7 @@ def place_of(name: str) -> str:
 def read_inventories(path: Path, system_namespace: str) -> dict[str, InventorySettings]:
     """Return the inventories by name. Raises ConfigError."""
     try:
-        tree = read_settings(read_file(path))
+        tree = without_duplicates(read_settings(read_file(path)))
     except OSError as error:
         raise ConfigError(
             _FLAG, str(path), f"cannot be read: {error.strerror}", "name a YAML file"
@@ -84,9 +83,6 @@ def read_inventories(path: Path, system_namespace: str) -> dict[str, InventorySe
         raise ConfigError(_FLAG, str(path), str(error), "correct the file") from error
     if not isinstance(tree, dict):
         raise ConfigError(_FLAG, str(path), "is not a mapping of names to inventories", _EXAMPLE)
-    if twice := next(_duplicates(tree), None):
-        problem = f"has {twice.name} twice (line {twice.line})"
-        raise ConfigError(_FLAG, str(path), problem, "remove one of the two")
     below = tree.get(_CHART_KEY)
     if isinstance(below, dict) and "namespaces" not in below:  # otherwise an inventory has that name
         if others := [str(key) for key in tree if key != _CHART_KEY]:
@@ -97,11 +93,6 @@ def read_inventories(path: Path, system_namespace: str) -> dict[str, InventorySe
         forms.check(_NAME, f"{_FLAG}:", str(name)): _read(place_of(name), value, system_namespace)
         for name, value in tree.items()
     }
-
-
-def _duplicates(tree: object) -> Iterator[DuplicateField]:
-    for key, value in tree.items() if isinstance(tree, dict) else ():
-        yield from (key,) if isinstance(key, DuplicateField) else _duplicates(value)
 
 
 def _read(place: str, tree: object, system_namespace: str) -> InventorySettings:

@@ -15,7 +15,15 @@ from peerd.files import text_of
 from peerd.model.json_depth import is_too_deep
 from peerd.model.yaml_values import DuplicateField, UnreadableFileError, documents_of, too_deep
 
-__all__ = ["DuplicateField", "UnreadableFileError", "read_json", "read_settings", "read_yaml", "write_yaml"]
+__all__ = [
+    "DuplicateField",
+    "UnreadableFileError",
+    "read_json",
+    "read_settings",
+    "read_yaml",
+    "without_duplicates",
+    "write_yaml",
+]
 
 _STRING = "tag:yaml.org,2002:str"
 
@@ -40,8 +48,8 @@ def read_json(raw: bytes) -> list[Any]:
             values.append(value)
             position = _BLANK.match(text, position).end()  # type: ignore[union-attr]
     except json.JSONDecodeError as error:
-        place = f"line {error.lineno}, column {error.colno}"
-        raise UnreadableFileError(f"is not valid JSON: {place}: {error.msg}") from error
+        place, hint = f"line {error.lineno}, column {error.colno}", _hint(text, error.lineno - 1, _OF_JSON)
+        raise UnreadableFileError(f"is not valid JSON: {place}: {error.msg}{hint}") from error
     except ValueError as error:
         raise UnreadableFileError(f"is not valid JSON: {error}") from error
     return values
@@ -62,7 +70,8 @@ def read_yaml(raw: bytes, *, strict: bool = True) -> list[Any]:
         mark = error.problem_mark
         reason = str(error.problem or error.context)
         if mark is not None:
-            reason = f"line {mark.line + 1}, column {mark.column + 1}: {reason}{_hint(raw, mark.line)}"
+            hint = _hint(raw.decode(), mark.line, _OF_YAML)
+            reason = f"line {mark.line + 1}, column {mark.column + 1}: {reason}{hint}"
         raise UnreadableFileError(f"is not valid YAML: {reason}") from error
     except (yaml.YAMLError, ValueError) as error:
         reason = (str(error).splitlines() or [type(error).__name__])[0]
@@ -84,6 +93,16 @@ def read_settings(raw: bytes, *, strict: bool = True) -> Any:
     return documents[0] if documents else None
 
 
+def without_duplicates(tree: Any) -> Any:
+    """Return *tree*. Raises UnreadableFileError if it has a field that is written twice."""
+    for key in tree if isinstance(tree, dict) else ():
+        if isinstance(key, DuplicateField):
+            raise UnreadableFileError(f"has {key.name} twice (line {key.line}); remove one of the two")
+    for value in tree.values() if isinstance(tree, dict) else tree if isinstance(tree, list) else ():
+        without_duplicates(value)
+    return tree
+
+
 def write_yaml(documents: Iterable[Any], *, marked: bool = True) -> str:
     """Return YAML with non-ASCII characters escaped. With *marked*, each document begins with `---`."""
     return str(yaml.dump_all(documents, Dumper=_Dumper, sort_keys=False, explicit_start=marked, width=110))
@@ -102,19 +121,17 @@ _LOOKS_OTHER = re.compile(
     r"[-+]?((\.\d+|\d+(\.\d*)?)(e[-+]?\d+)?|0x[\da-f]+|0o[0-7]+|0b[01]+)|[yn]", re.ASCII | re.IGNORECASE
 )
 
-_HINTS = (
-    (re.compile(r"[ ]*\t"), "is indented with a tab; use spaces"),
-    (re.compile(r".*\xa0"), "has a non-breaking space; write an ordinary one"),
-    (re.compile(r"```"), "is Markdown; delete it"),
-)
+_PASTED = {r".*\xa0": "has a non-breaking space; write an ordinary one", r"```": "is Markdown; delete it"}
+_OF_YAML = {r"[ ]*\t": "is indented with a tab; use spaces", **_PASTED}
+_OF_JSON = {r"\s*(//|/\*|#)": "is a comment; delete it, or write YAML", **_PASTED}
 
 
-def _hint(raw: bytes, line: int) -> str:
+def _hint(text: str, line: int, hints: dict[str, str]) -> str:
     """Return a hint if *line* or the line before it has a common hidden mistake. Otherwise return ''."""
-    lines = raw.decode().splitlines()
+    lines = text.splitlines()
     for number in (line, line - 1):
-        for pattern, hint in _HINTS:
-            if 0 <= number < len(lines) and pattern.match(lines[number]):
+        for pattern, hint in hints.items():
+            if 0 <= number < len(lines) and re.match(pattern, lines[number]):
                 return f" (line {number + 1} {hint})"
     return ""
 

@@ -189,7 +189,8 @@ class _Checker:
                 self._report_duplicate(key, value, tree, (*path, f"[{key.name}]"))
             elif value is not None:
                 name = _json_key(key)
-                changed[name] = self._check_value(value, field, (*path, f"[{name}]"))
+                fits = type(value) is field.python_type
+                changed[name] = value if fits else self._check_value(value, field, (*path, f"[{name}]"))
         return changed
 
     def _report_unknown(

@@ -4,9 +4,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from peerd import __version__
+from peerd.files import read_file, text_of
 from peerd.model.documents import UnreadableFileError, read_yaml
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
+from peerd.operate.errors import NotDoneError
 from peerd.operate.join.chart_objects import move_into_chart
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import value_at
@@ -51,7 +53,7 @@ async def _for_gitops(
     if not output.directory:
         return File(site.name, name, gitops.objects(header, steps, tool, target))
     flat = output.directory / f"{site.name}.yaml"
-    if _is_generated(_read(flat)):  # releases up to 0.8.0 wrote this path, and the tool reads it there
+    if _is_generated(_read(flat)):  # the repository has the flat layout, and the tool reads this path
         name = flat.name
     elif (folder := output.directory / site.name).is_file():
         plan.refuse(site, f"--dir: {folder} is a file, but must become this cluster's folder; move it")
@@ -64,8 +66,8 @@ async def _for_gitops(
 def _place_of_applications(site: Site, last_file: bytes) -> gitops.ArgoPlace:
     """Keep the namespace and project of existing Applications, and give new ones no namespace.
 
-    Argo CD takes a change of namespace for a deletion, and uninstalls peerd. Releases up to 0.9.0 always
-    wrote `argocd`, so that also stays if Argo CD has installed peerd from a file that is not here.
+    Argo CD takes a change of namespace for a deletion, and uninstalls peerd. Stored files may name
+    `argocd`, so that also stays if Argo CD has installed peerd from a file that is not here.
     """
     if applications := _objects(last_file, "Application"):
         return gitops.ArgoPlace(
@@ -93,7 +95,11 @@ def _check_applications_stay(plan: Plan, site: Site, path: Path, text: str) -> N
 
 
 def _read(path: Path) -> bytes:
-    return path.read_bytes() if path.is_file() else b""
+    """Return the file in UTF-8, or nothing if it does not exist."""
+    try:
+        return text_of(read_file(path), "replace").encode() if path.is_file() else b""
+    except OSError as error:
+        raise NotDoneError(f"--dir: {path} cannot be read: {error.strerror}; move it away") from error
 
 
 def _is_generated(raw: bytes) -> bool:

@@ -4,7 +4,14 @@ import codecs
 
 import pytest
 
-from peerd.model.documents import DuplicateField, UnreadableFileError, read_json, read_yaml, write_yaml
+from peerd.model.documents import (
+    DuplicateField,
+    UnreadableFileError,
+    read_json,
+    read_yaml,
+    without_duplicates,
+    write_yaml,
+)
 
 YAML = "a: é\nb: {c: [1, x]}\n"
 JSON = '{"a": "é",\n "b": {"c": [1, "x"]}}\n'
@@ -50,6 +57,19 @@ def test_other_encodings_are_refused_with_a_fix(reader, text):
 def test_errors_that_are_hard_to_see_get_a_hint(text, hint):
     with pytest.raises(UnreadableFileError, match=hint):
         read_yaml(text.encode())
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"), [("```json\n{}", "1 is Markdown"), ("{\n // a\n}", "2 is a comment")]
+)
+def test_so_do_those_in_json(text, hint):
+    with pytest.raises(UnreadableFileError, match=hint):
+        read_json(text.encode())
+
+
+def test_a_field_that_is_written_twice_is_found_at_any_depth():
+    with pytest.raises(UnreadableFileError, match=r"has c twice \(line 3\)"):
+        without_duplicates(read_yaml(b"a:\n- b: {c: 1,\n      c: 2}\n"))
 
 
 def test_joined_files_are_read_completely():

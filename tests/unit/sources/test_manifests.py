@@ -29,6 +29,12 @@ def problems(text, path="m.yaml"):
     return [str(problem) for problem in read(text, path).diagnostics]
 
 
+def test_an_empty_annotation_does_not_spoil_the_others():
+    annotations = "{note: , peering.peerd.io/export-to: west}"
+    text = f"apiVersion: v1\nkind: Namespace\nmetadata: {{name: a, annotations: {annotations}}}\n"
+    assert one(text).metadata.annotations == {"peering.peerd.io/export-to": "west"}
+
+
 def test_the_default_namespace_is_default_and_cluster_scoped_objects_have_none():
     text = "apiVersion: v1\nkind: {kind}\nmetadata: {{name: a{more}}}\nspec: {{clusterIP: None}}\n"
     assert list(read(text.format(kind="Service", more="")).objects) == [
