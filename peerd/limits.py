@@ -67,6 +67,9 @@ COMPARED_LABELS = Limit("compared_labels", 16, "labels",
 LISTED_CLUSTERS = Limit("listed_clusters", 4_000, "clusters",
     "The annotation counts as a mistake, and no cluster gets the services. A problem names the object.",
     "Counts the entries of export-to or importers. Kubernetes allows 256 KiB of annotations.")
+REMEMBERED_CALLERS = Limit("remembered_callers", 500, "clusters",
+    "A further cluster may import, but the gateway refuses its calls until a link or `linked-from` names it.",
+    "The callers that a cluster has admitted without a link, before its first one or by `linking-allow`.")
 BRIDGE_COMPARISONS = Limit("bridge_comparisons", 50_000, "comparisons",
     "The bridge stays closed, as if it would let a caller past the policy.",
     "The callers of a bridge, times the callers that one AuthorizationPolicy names.")

@@ -170,6 +170,7 @@ class Components:
             if publishing
             else None,
         )
+        self.linked = self._renewals.linked
         self._rollouts = RolloutTimer(
             parts.clock,
             self.world.inputs.services.values,
@@ -326,6 +327,7 @@ class Components:
         self._hop.committed(commit)
         self.federation.committed(commit)
         self._renewals.pins.configure(commit.peers)
+        self.linked.configure(commit.peers)
         self._rollouts.committed(commit)
         self._dead_connections.committed(commit)
         self.dials.committed(commit)

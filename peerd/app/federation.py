@@ -19,7 +19,7 @@ from peerd.kube.lease import Permit
 from peerd.kube.resources import IMPORTS_CONFIG_MAP
 from peerd.mirror.peer_state import PeerSyncState
 from peerd.model.address import is_loopback, parse_ip
-from peerd.model.audience import EVERYBODY
+from peerd.model.audience import EVERYBODY, Audience
 from peerd.model.changes import Change, PeerChange
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
@@ -49,6 +49,7 @@ from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
 from peerd.peering.exports import ExportAnnouncer
 from peerd.peering.link import LinkParts
+from peerd.peering.linked_clusters import LinkedClusters
 from peerd.peering.peers import PeerTable
 from peerd.peering.persistence import ImportJournal
 from peerd.peering.removed_peers import RemovedPeers
@@ -132,8 +133,9 @@ class Federation:
         self._unsynced: frozenset[ObjectKey] = frozenset()
         self._sources_synced = False
         self._exported: set[str] = set()
-        self.importers: tuple[str, ...] = (EVERYBODY,)
-        """The clusters that may import from this one."""
+        self._importers: Audience | None = None
+        self._admitted: Audience | None = None  # the linked clusters, which count if there is no such list
+        self._linked: LinkedClusters | None = None
         self._unsent: dict[str, dict[str, Any]] = {field: {} for field in _FOR_PEERS}  # until `begin`
         self._connections: _Connections | None = None
         self._automatic = config.links_itself
@@ -228,8 +230,14 @@ class Federation:
         # our current trust domain.
         allowed = allow_list(config.linking_allow, "") if self._automatic else ()
         trust_domains = {*config.peer_trust_domains, *(each.trust_domain for each in allowed)} - {"", "*"}
+        self._linked = exchange.linked
         authorizer = PeerAuthorizer(
-            own, config.cluster_id, trust_domains, answered=self._importer.has_heartbeat, listed=listed
+            own,
+            config.cluster_id,
+            trust_domains,
+            answered=self._importer.has_heartbeat,
+            listed=listed,
+            linked=self._linked,
         )
         service = PeerService(
             authorizer=authorizer,
@@ -243,6 +251,8 @@ class Federation:
         )
         dialer, exports = Dialer(shared), ExportAnnouncer(service.commit, parts.clock, self._renewal_counts)
         self._connections = _Connections(dialer, authorizer, service, exports)
+        if self._linked is not None:
+            self._linked.redial = dialer.retry_now
         service.commit_info(info)
         unsent: dict[str, Any] = {field: tuple(changes.items()) for field, changes in self._unsent.items()}
         self._connections.export(Commit(0, **unsent))
@@ -311,7 +321,9 @@ class Federation:
             is_public = exported is not None and exported.audience is None
             (self._exported.add if is_public else self._exported.discard)(name)
         for _, importers in commit.importers:
-            self.importers = (EVERYBODY,) if importers is None else importers.names
+            self._importers = importers
+        for _, linked in commit.linked:
+            self._admit_only(linked)
         self._importer.set_network(commit.network)
         if self._connections is None:
             for field, unsent in self._unsent.items():
@@ -324,6 +336,34 @@ class Federation:
             self._connections.dialer.update_hello(self.info.segment, self.info.network, self._introduction)
         self._connections.export(commit)
         self._configure_connections(commit.peers)
+
+    def _admit_only(self, linked: Audience | None) -> None:
+        """End the streams of the clusters that are no longer linked."""
+        before, self._admitted = self._admitted, linked
+        if self._connections is None or linked is None:
+            return
+        lost = None if before is None else {each.cluster for each in {*before.clusters} - {*linked.clusters}}
+        if lost is None or "" in lost:  # a link that does not name its cluster admits any id
+            self._connections.service.authorize_again(lambda _cluster, _identity: True)
+        elif lost:
+            self._connections.service.authorize_again(lambda cluster, _identity: cluster in lost)
+
+    @property
+    def importers(self) -> tuple[str, ...]:
+        """The ids of the clusters that may import from this one, or `*`."""
+        if self._importers is not None:
+            return self._importers.names
+        if self._admitted is None:
+            return (EVERYBODY,)
+        names = set(self._admitted.names)
+        if "" in names:
+            names.update(row.cluster for row in self.table.rows() if not row.remote.cluster)
+        return tuple(sorted(names - {"", self._config.cluster_id}))
+
+    def stored_issuer(self, remote: RemotePeer) -> str:
+        """Return the CA of the peer that a link's imports came from; empty if there are none."""
+        held = self._importer.held(remote.key)
+        return "" if held is None or held.origin is None else held.origin.issuer
 
     def follow_probes(self, answers: Callable[[ObjectKey], bool]) -> None:
         """Keep a silent peer while it *answers* probes, unless one side refuses the other."""
@@ -350,6 +390,9 @@ class Federation:
 
     async def _withdraw(self, key: ObjectKey) -> None:
         if self._connections is not None:
+            if self._linked is not None:  # the peer's calls must not go on until its imports are withdrawn
+                await self._derived()  # but another link to it may have come with this removal
+                self._linked.configure([(str(key), None)])
             await self._connections.dialer.unlink(key)
 
     def _configure_importer(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:

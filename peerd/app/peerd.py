@@ -31,7 +31,7 @@ from peerd.peering.shared_view import share
 from peerd.peering.targets import resolve_host, resolver_of_announced
 from peerd.transport.base import Server
 from peerd.transport.tasks import cancel_all
-from peerd.transport.tls import TlsError
+from peerd.transport.tls import TlsError, TlsSource
 
 log = structlog.get_logger("peerd")
 
@@ -183,6 +183,7 @@ class Peerd(Components):
             self.gateways.revocations.apply,
             self.inventories.apply,
             self._renewals.pins.apply,
+            self.linked.apply,
         ]
         if self.parts.kube is not None:
             followers.append(LineageCheck(self.problems, self.config.system_namespace, self.lineage))
@@ -249,8 +250,10 @@ class Peerd(Components):
         if self.own_cluster is not None:
             self._run(self.own_cluster.clean_up(self.federation, self.mirrors, self.problems))
             self.own_cluster.publishing.settle()
+        tls = await self.identity.peer_tls()
+        await self._renewals.start(tls, self.federation.stored_issuer)
         await self._serve_gateways()
-        await self._begin_peering()
+        await self._begin_peering(tls)
         await self._follow_peers()
 
     async def _wait_for_policies(self) -> None:
@@ -289,8 +292,7 @@ class Peerd(Components):
         bound = await self._listen("--gateway-addr", self.config.gateway_addr, server)
         log.info("serving_gateways", identity=str(self.identity.own()), gateway_addr=bound)
 
-    async def _begin_peering(self) -> None:
-        tls = await self.identity.peer_tls()
+    async def _begin_peering(self, tls: TlsSource) -> None:
         self._run(self._hop.run(tls))
         self._trust.update()
         info = self.federation.info

@@ -1,4 +1,4 @@
-"""Connects the parts that let pins follow a renewed CA."""
+"""Connects the parts that know the CAs of other clusters, and follow their renewals."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Set
@@ -11,8 +11,10 @@ from peerd.kube.client import KubeClient
 from peerd.kube.resources import CONFIG_MAP, ISSUERS_CONFIG_MAP, SECRET, SUCCESSION_SECRET
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import RemotePeer
 from peerd.model.problems.renewal import SuccessionProblem
 from peerd.observe.problems import Problems
+from peerd.peering.linked_clusters import LinkedClusters
 from peerd.peering.renewals.exchange import Exchange
 from peerd.peering.renewals.own_proof import OwnProof
 from peerd.peering.renewals.pins import Pins
@@ -52,6 +54,7 @@ class Renewals:
         self._events = events
         self._own = OwnProof(config.cluster_id, lineage, own, parts.clock, lifetime)
         self.pins = Pins(config, peers, parts.clock, pipeline.submit)
+        self.linked = LinkedClusters(config, self.pins, parts.clock, pipeline.submit)
 
     def restore(self) -> None:
         """Load the moved pins from the state directory.
@@ -61,13 +64,19 @@ class Renewals:
         if isinstance(self.pins.store, OnDisk):
             self.pins.take(self.pins.store.value)
 
+    async def start(self, tls: TlsSource, stored_issuer: Callable[[RemotePeer], str]) -> None:
+        """Put the linked clusters into force. A gateway that is served earlier would refuse their calls."""
+        await self._own.refresh(tls)
+        self.linked.set_own(self._own.cas())
+        self.linked.start(stored_issuer)
+        await self._pipeline.derived()
+
     def exchange(self, tls: TlsSource) -> Exchange:
         """Call this when the stored records are read. Only later changes are Events."""
         if self._events is not None:
             self.pins.report = self._events.note
-        return Exchange(
-            partial(self._own.message, tls), self.pins, self._pipeline.derived, tls, self._revoked
-        )
+        own = partial(self._own.message, tls)
+        return Exchange(own, self.pins, self._pipeline.derived, tls, self._revoked, linked=self.linked)
 
     async def run(self, tls: TlsSource, reconnect: Callable[[], None], problems: Problems) -> None:
         """Reconnect after each renewal, so that the peers' gateways learn of our new CA at once."""
@@ -75,6 +84,7 @@ class Renewals:
         while True:
             await self._own.refresh(tls)
             before, sent = sent, (await self._own.message(tls), self._own.issuer)
+            self.linked.set_own(self._own.cas())
             if sent != before:
                 reconnect()
             await self.pins.refresh()

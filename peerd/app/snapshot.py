@@ -32,8 +32,10 @@ def take_snapshot(peerd: Components) -> Generator[None, None, Snapshot]:
         streams.append(_stream_view(connection))
         if len(streams) % _STREAMS_PER_STEP == 0:
             yield
+    linked, issuers = peerd.linked, {}
     for peer in peerd.federation.table.rows():
         peers.append(peer)
+        issuers[peer.key] = linked.issuers_of(peer.remote)
         paths[peer.key] = peerd.paths.facts(peer.key).path
         if quality := peerd.paths.quality(peer.key):
             qualities[peer.key] = quality
@@ -74,6 +76,8 @@ def take_snapshot(peerd: Components) -> Generator[None, None, Snapshot]:
         withheld_for=peerd.awaited_peers.peers,
         accepted_peers=peerd.federation.accepted_identities(),
         importers=peerd.federation.importers,
+        linked_from=linked.linked_from(),
+        admitted_issuers=issuers,
         mode=peerd.config.mode,
         ca_address=peerd.ca_address(),
         system_namespace=peerd.config.system_namespace,

@@ -20,6 +20,7 @@ from peerd.operate.check.catalogue import DIALS, IDS
 from peerd.operate.check.gather import gather_all
 from peerd.operate.join.precheck import with_join
 from peerd.operate.join.site import Options
+from peerd.operate.lost_access import lost_access
 from peerd.operate.upgrade_closures import upgrade_closures
 
 _EXAMPLES = """\b
@@ -111,7 +112,8 @@ async def check(
             running = [
                 cluster for cluster, here in zip(clusters, mesh.clusters, strict=True) if here.replicas
             ]
-            mesh = replace(mesh, closures=tuple(await upgrade_closures(running)))
+            refused = ((each.called.cluster.context, each.warning) for each in await lost_access(running))
+            mesh = replace(mesh, closures=(*await upgrade_closures(running), *refused))
         result = report.run(mesh, wanted, Level[threshold.upper()])
         if not result.exit_code or loop.time() + _SECONDS > end:
             break

@@ -20,10 +20,11 @@ from peerd.operate.card import Card, read_card
 from peerd.operate.card_links import are_alike
 from peerd.operate.errors import NotDoneError, errors_of
 from peerd.operate.files import files
-from peerd.operate.link import PlannedLink, Wanted, plan_links, plan_pin, steps, wait
+from peerd.operate.link import PlannedLink, Wanted, plan_links, plan_pin, right_to_call, steps, wait
 from peerd.operate.link_moves import finish_move
-from peerd.operate.links import read_side
+from peerd.operate.linked_from import as_caller
 from peerd.operate.one_way import plan_one_way
+from peerd.operate.pins import plan_record
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Step
 from peerd.operate.trust import Consent
@@ -72,7 +73,11 @@ approve_root_option = partial(
     " cluster allows links there",
     help="The namespace of the links. A link in another namespace moves there, once the new one works.",
 )
-@click.option("--pin", is_flag=True, help="Accept only the peer's current CA, and that CA's successors.")
+@click.option(
+    "--pin",
+    is_flag=True,
+    help="Let the peer's former CAs stop counting at once, as after a theft. Links are pinned in any case.",
+)
 @click.option(
     "--add-trust-domains",
     is_flag=True,
@@ -141,21 +146,15 @@ async def link(
     links = await plan_links(clusters, wanted, session.attempt)
     if output:
         for planned in links:
-            for other in planned.replaced:
-                say(
-                    f'Note: in cluster "{planned.side.name}", delete Gateway {other} only when `peerd check`'
-                    f" finds no error in {planned}",
-                    error=True,
-                )
-            if planned.summary:
-                say(f"Note: Gateway {planned} has {'; '.join(planned.summary)}", error=True)
+            with session.attempt():
+                await _say_notes(planned, wanted)
         for file in files(links, values=output == "values"):
             show_file(file, directory)
         return
     written = []
     for planned in links:
         with session.attempt(), errors_of(planned.side.cluster.context):
-            first = await plan_one_way(planned.side, await read_side(clusters[1])) if one_way else []
+            first = await _plan_right(planned, wanted, one_way=one_way)
             await carry_out_and_tell(first + await steps(planned), say)
             if planned.card not in wanted.cards or planned.card.cluster in replace:
                 await carry_out_and_tell(await plan_pin(planned), say)
@@ -170,6 +169,34 @@ async def link(
     await asyncio.gather(*[finish(planned) for planned in written if planned.replaced])
     if patience:
         await carry_out_and_tell([Step("", [wait(written, say)])], say, patience)
+
+
+async def _say_notes(planned: PlannedLink, wanted: Wanted) -> None:
+    """Say what the printed link needs besides its file."""
+    for other in planned.replaced:
+        say(
+            f'Note: in cluster "{planned.side.name}", delete Gateway {other} only when `peerd check`'
+            f" finds no error in {planned}",
+            error=True,
+        )
+    if right := await right_to_call(planned, wanted):
+        say(f"Note: Gateway {planned} works only after `{right.command}`", error=True)
+    if planned.summary:
+        say(f"Note: Gateway {planned} has {'; '.join(planned.summary)}", error=True)
+
+
+async def _plan_right(planned: PlannedLink, wanted: Wanted, *, one_way: bool) -> list[Step]:
+    """Return the steps after which the cluster that a one-way link leads to admits the caller."""
+    caller, called = planned.side, planned.far_side
+    if called is None:
+        return []
+    if one_way:
+        return await plan_one_way(caller, called)
+    right = await right_to_call(planned, wanted)
+    first = [] if right is None else [right.step()]
+    if wanted.pin and not called.links_to(caller.name):
+        first += await plan_record(called, as_caller(caller))
+    return first
 
 
 def read_cards(files: Iterable[IO[bytes]], replace: Iterable[str] = ()) -> tuple[Card, ...]:

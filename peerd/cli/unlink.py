@@ -1,5 +1,6 @@
 """`peerd multicluster unlink`."""
 
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
@@ -10,10 +11,19 @@ from peerd.cli.parameters import Duration
 from peerd.cli.questions import confirm
 from peerd.cli.terminal import fail, say
 from peerd.model.printable import some
+from peerd.operate import linked_from
 from peerd.operate.errors import FINDINGS, errors_of
-from peerd.operate.links import read_sides
+from peerd.operate.links import Link, Side, read_sides
 from peerd.operate.plan.files import for_kubectl
-from peerd.operate.unlink import delete_all, deletion, links_between, read_effect, sentences
+from peerd.operate.unlink import (
+    Callers,
+    callers_of,
+    delete_all,
+    deletion,
+    links_between,
+    read_effect,
+    sentences,
+)
 
 _EXAMPLES = """\b
 Examples:
@@ -55,31 +65,51 @@ async def unlink(
 ) -> None:
     """Delete links, after showing which names lose endpoints or stop resolving.
 
-    With --contexts the clusters are unlinked from each other in both directions.
+    With --contexts the clusters are unlinked from each other in both directions. A cluster refuses the calls
+    of those that are no longer linked. If a way in stays open, the command names the step that closes it.
     """
     contexts, pairs = choose_pairs(contexts, source, target, other=gone, option="--cluster")
     if directory and not generate:
         fail("--dir: can be used only with --generate")
     clusters = await session.open(contexts)
     sides = await read_sides(clusters, session.attempt)
-    links = links_between(
-        sides, pairs or [(side.cluster.context, gone or "") for side in sides], session.attempt
-    )
+    pairs = pairs or [(side.cluster.context, gone or "") for side in sides]
+    links = links_between(sides, pairs, session.attempt)
+    deleted, callers = {side.name: {link.key for link in group} for side, group in links}, []
+    for side in sides:
+        with session.attempt(), errors_of(side.cluster.context):
+            callers.append(await callers_of(side, sides, pairs, deleted))
     if generate:
-        for side, group in links:
-            show_file(for_kubectl(side.name, [deletion(side, link) for link in group]), directory)
+        await _print(links, callers, directory)
         return
     for side, group in links:
         with session.attempt(), errors_of(side.cluster.context):
             for line in sentences(side, group, await read_effect(side, group)):
                 say(line)
-    count = sum(len(group) for _, group in links)
+    # The one-way link of a cluster that is not named exists only as an entry in `linked-from`.
+    named = {side.name for side, _ in links}
+    entries = [(name, each.side.name) for each in callers for name in sorted(each.ending - named)]
+    for name, called in entries:
+        say(f'Ending the one-way link from "{name}" to "{called}"')
+    count = sum(len(group) for _, group in links) + len(entries)
     if not count:
         if not session.codes:
             say("There is nothing to unlink.")
             if gone and (peers := sorted({link.peer for side in sides for link in side.links})):
                 say(f'No link leads to "{gone}". There are links to {some(peers)}.')
     elif yes or confirm("Delete 1 link?" if count == 1 else f"Delete {count} links?"):
-        await delete_all(links, drain_seconds, say, session.attempt)
+        await delete_all(links, callers, drain_seconds, say, session.attempt)
     else:
         session.codes.append(FINDINGS)
+
+
+async def _print(
+    links: Sequence[tuple[Side, list[Link]]], callers: Sequence[Callers], directory: Path | None
+) -> None:
+    for side, group in links:
+        show_file(for_kubectl(side.name, [deletion(side, link) for link in group]), directory)
+    for each in callers:
+        if edit := await linked_from.edit(each.side, add=each.staying, remove=each.ending):
+            say(f"Note: {'first' if each.staying else 'also'} run `{edit.command}`", error=True)
+        for line in each.remarks:
+            say(f"Note: {line}", error=True)

@@ -58,8 +58,10 @@ class Commit(Record, frozen=True):
     segment_flat_exports: tuple[tuple[str, Workload | None], ...] = ()
     # The endpoints that serve a name that only chosen clusters get. The two fields above lack such names.
     chosen_flat_exports: tuple[tuple[str, ExportedWorkload | None], ...] = ()
-    # Who may import at all, under the empty key. Without that record, every cluster may.
+    # Who may import at all, under the empty key.
     importers: tuple[tuple[str, Audience | None], ...] = ()
+    # The same while there is no list of importers. Without both records, every cluster may.
+    linked: tuple[tuple[str, Audience | None], ...] = ()
     # This cluster's description for peers; None if unchanged. The lineage is added later, outside derivation.
     info: PeerInfo | None = None
 

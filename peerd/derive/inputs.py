@@ -35,7 +35,7 @@ from peerd.derive.problems import has_valid_name, invalid_name
 from peerd.derive.typos import find_typos
 from peerd.limits import POD_SHAPES
 from peerd.model.address import Locality, Workload
-from peerd.model.audience import KnownCluster
+from peerd.model.audience import Audience, KnownCluster
 from peerd.model.changes import (
     AllocationChange,
     Change,
@@ -45,6 +45,7 @@ from peerd.model.changes import (
     ImportChange,
     ImportedWorkloadChange,
     IstiodChange,
+    LinkedChange,
     MirrorSyncChange,
     ObjectChange,
     PeerChange,
@@ -145,6 +146,7 @@ class Inputs:
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
         self.own_issuer: Input[str, str] = engine.input("issuer of this cluster")
         self.renewed: Input[KnownCluster, tuple[str, ...]] = engine.input("successors of pinned CAs")
+        self.linked: Input[str, Audience] = engine.input("linked clusters")
         self.rollouts: Input[RolloutKey, Rollout] = engine.input("rollout windows")
         self.has_revocations: Input[str, bool] = engine.input("whether any certificate is revoked")
         # Kinds that enter unchanged.
@@ -186,14 +188,22 @@ class Inputs:
                 yield self.takeovers, change.service, change.takeover
             elif isinstance(change, IstiodChange):
                 yield self.istiod, ONLY, change.flags
-            elif isinstance(change, TrustChange):
-                yield self.trust, ONLY, change.trust
-                yield self.own_issuer, ONLY, change.issuer
-                yield self.has_revocations, ONLY, change.has_revocations or None
+            elif isinstance(change, TrustChange | RenewalChange | LinkedChange):
+                yield from self._cas(change)
             elif isinstance(change, AllocationChange):
                 yield from self._allocation(change.host, change.allocation)
             else:
                 yield from self._paths(change)
+
+    def _cas(self, change: TrustChange | RenewalChange | LinkedChange) -> Iterator[_Put]:
+        if isinstance(change, RenewalChange):
+            yield self.renewed, change.pin, change.issuers
+        elif isinstance(change, LinkedChange):
+            yield self.linked, ONLY, change.linked
+        else:
+            yield self.trust, ONLY, change.trust
+            yield self.own_issuer, ONLY, change.issuer
+            yield self.has_revocations, ONLY, change.has_revocations or None
 
     def _paths(
         self,
@@ -203,7 +213,6 @@ class Inputs:
         | FailedTunnelsChange
         | MirrorSyncChange
         | PortOverrideChange
-        | RenewalChange
         | RenewedPartsChange
         | WrittenWeightChange
         | RefusedWeightsChange
@@ -217,8 +226,6 @@ class Inputs:
             yield self.written_weights, change.key, None if change.weight is None else change
         elif isinstance(change, RefusedWeightsChange):
             yield self.refused_weights, change.service, change if change.reason else None
-        elif isinstance(change, RenewalChange):
-            yield self.renewed, change.pin, change.issuers
         elif isinstance(change, RenewedPartsChange):
             yield self.renewed_parts, change.key, change.parts or None
         elif isinstance(change, RolloutChange):

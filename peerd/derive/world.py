@@ -272,6 +272,7 @@ class World:
         self._commit_as("segment_flat_exports", flat.segment)
         self._commit_as("chosen_flat_exports", flat.chosen)
         self._commit_as("importers", audiences.importers)
+        self._commit_as("linked", self.inputs.linked)
         self._report(bridges.diagnostics, *audiences.diagnostics, summaries.groups.diagnostics)
         return summaries
 

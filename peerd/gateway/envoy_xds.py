@@ -105,6 +105,7 @@ class Gateways:
         self._own: dict[str, OwnGateway] = {}
         self._refused: tuple[str, ...] | None = None  # the serial numbers that the current route refuses
         self._importers: Audience | None = None
+        self._linked: Audience | None = None  # counts if there is no list of importers
         self._audiences: dict[str, Audience] = {}  # by authority
         self._waypoint_rules = WaypointRuleParts()
         self._egress: LocalEgress | None = None
@@ -128,9 +129,10 @@ class Gateways:
             return
         revocations_changed = self._refused != self.revocations.serials
         callers_changed = self._note_audiences(commit) or revocations_changed
+        admitted = self._linked if self._importers is None else self._importers
         if callers_changed:
             self._refused = self.revocations.serials
-            route = envoy_routes.encode_route(self._refused, self._importers, self._audiences)
+            route = envoy_routes.encode_route(self._refused, admitted, self._audiences)
             yield ResourceChange(ROUTE, route.name, route)
         for _, egress in commit.gateway_egress:
             self._egress = egress
@@ -141,7 +143,7 @@ class Gateways:
             own = filter(None, (self._own | dict(commit.gateways)).values())
             rules = encode_rules(
                 self.revocations.serials,
-                self._importers,
+                admitted,
                 self._audiences,
                 self._withdrawn.names,
                 own,
@@ -179,7 +181,9 @@ class Gateways:
 
     def _note_audiences(self, commit: Commit) -> bool:
         """Return whether the commit changes who may call."""
-        changed = bool(commit.importers)
+        changed = bool(commit.importers or commit.linked)
+        for _, linked in commit.linked:
+            self._linked = linked
         for _, importers in commit.importers:
             self._importers = importers
         for name, cluster in commit.gateway_clusters:

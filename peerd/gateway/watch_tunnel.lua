@@ -36,10 +36,14 @@ local function way_of_waypoint(handle, rules, tunnel, now)
 end
 
 local function is_chosen(handle, rules, tunnel)
-  local issuers = rules[rules["chosen/" .. tunnel.authority] or "importers"]
-  if not issuers then return true end
+  local list = rules["chosen/" .. tunnel.authority] or "importers"
+  if not rules[list] then return true end
   local is_known, issuer = pcall(issuer_of, handle)
-  return is_known and issuers:find(issuer, 1, true)
+  if not is_known then return false end
+  -- The list may have thousands of CAs, so the answer is kept until the rules change.
+  local answer = list .. " " .. issuer
+  if rules[answer] == nil then rules[answer] = rules[list]:find(issuer, 1, true) ~= nil end
+  return rules[answer]
 end
 
 local function subset_way(rules, tunnel)

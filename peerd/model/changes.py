@@ -7,7 +7,7 @@ from enum import Enum, auto
 from typing import Any
 
 from peerd.model.address import Workload
-from peerd.model.audience import KnownCluster
+from peerd.model.audience import Audience, KnownCluster
 from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import KubeObject, ObjectKey
@@ -159,6 +159,12 @@ class RenewalChange(Record, frozen=True):
     issuers: tuple[str, ...] | None
 
 
+class LinkedChange(Record, frozen=True):
+    """The clusters that may import and call while there is no list of importers. None: all of them."""
+
+    linked: Audience | None
+
+
 class RolloutChange(Record, frozen=True):
     """A peer's waypoint counts as equal to ours. None: only while it is equal."""
 
@@ -184,5 +190,6 @@ Change = (
     | RefusedWeightsChange
     | TrustChange
     | RenewalChange
+    | LinkedChange
     | RolloutChange
 )

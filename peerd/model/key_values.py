@@ -144,6 +144,13 @@ def pinned_clusters(text: str) -> ClusterList:
     return ClusterList(None if EVERYBODY in entries else tuple(sorted(names)), tuple(pins))
 
 
+def one_way_callers(text: str) -> tuple[KnownCluster, ...]:
+    listed = pinned_clusters(text)
+    if listed.names is None or len(listed.names) != len({pin.cluster for pin in listed.pins}):
+        raise ValueError("has an entry that is not of the form CLUSTER=ISSUER")
+    return listed.pins
+
+
 def failover(text: str) -> tuple[str, ...]:
     return () if _is_none(text) else _distinct_clusters(split_list(text, STEERED_CLUSTERS))
 

@@ -8,7 +8,7 @@ from functools import partial
 
 from peerd.model import forms
 from peerd.model import key_values as values
-from peerd.model.audience import ClusterList
+from peerd.model.audience import ClusterList, KnownCluster
 from peerd.model.bridge import Callers
 from peerd.model.differences import EXCUSES
 from peerd.model.key import ANNOTATIONS, KEYS, LABELS, Key, Restriction, concerns_peerd
@@ -118,10 +118,16 @@ INGRESS_UPSTREAM = Key(
 
 IMPORTERS: Key[ClusterList | None] = Key(
     "peering.peerd.io/importers", (SYSTEM_NAMESPACE,), values.pinned_clusters, None,
-    "[The clusters that may import](../optional/restricted-exports.md) from this one, or `*`, or `none`",
+    "[The clusters that may import](../optional/restricted-exports.md) from this one, or `*`, or `none`."
+    " Without it, the linked clusters may",
     example="east,north=<SHA-256 of its CA's key>", may_be_empty=False,
     restriction=Restriction(
         ClusterList(), "no cluster may import from this one", "import|allow(ed)?(clu|peer)"))
+LINKED_FROM: Key[tuple[KnownCluster, ...] | None] = Key(
+    "peering.peerd.io/linked-from", (SYSTEM_NAMESPACE,), values.one_way_callers, None,
+    "The clusters that [link to this one](../optional/restricted-exports.md#one-way-links) without a link"
+    " back, or `none`", example="north=<SHA-256 of its CA's key>", may_be_empty=False,
+    restriction=Restriction((), "no cluster may link to this one without a link back", "link(ed)?from", ""))
 SIDECAR_PORT = Key(
     "peering.peerd.io/sidecar-port", (SYSTEM_NAMESPACE,), values.one_of("closed", "open"), "closed",
     "`open`: despite `importers`, every cluster may call sidecars through port 15443", example="open")

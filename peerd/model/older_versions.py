@@ -73,8 +73,13 @@ def dial_cause(step: str, reason: str) -> str:
     return _first(_DIALS, f"{step}: {reason}".lower())
 
 
+def awaits_link_back(refusal: str) -> bool:
+    """Whether a peer refuses us only because it has no link to us. That too is said only in words."""
+    return "peering.peerd.io/linked-from" in refusal
+
+
 def bars_importer(refusal: str) -> bool:
-    """Whether a peer's list of importers leaves us out. The peering protocol says that only in words."""
+    """Whether a peer does not let our cluster import. The peering protocol says that only in words."""
     return "peering.peerd.io/importers" in refusal
 
 

@@ -9,7 +9,7 @@ import msgspec
 from peerd import __version__
 from peerd.identity.holders import Outdated
 from peerd.inventories.keeper import InventoryView
-from peerd.model.audience import EVERYBODY
+from peerd.model.audience import EVERYBODY, KnownCluster
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import (
     SUCCESSION_CAPABILITY,
@@ -167,6 +167,8 @@ class Snapshot(Record, frozen=True):
     withheld_for: tuple[str, ...] = ()
     accepted_peers: tuple[str, ...] = ()
     importers: tuple[str, ...] = (EVERYBODY,)
+    linked_from: tuple[KnownCluster, ...] = ()
+    admitted_issuers: dict[ObjectKey, tuple[str, ...]] = {}  # by link
     ca_address: str = ""  # of the CA that signs; empty if peerd does
     mode: RunMode = RunMode.STANDALONE
     system_namespace: str = ""
@@ -235,6 +237,8 @@ def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
             "attempts": peer.attempts,
             "nextAttempt": time_text(peer.next_attempt),
             "pinnedIssuers": list(peer.remote.issuers if peer.remote.pin else ()),
+            "admittedIssuers": list(snapshot.admitted_issuers.get(peer.key, ())),
+            "peerNetwork": "" if peer.counts.info is None else peer.counts.info.network,
             "followsRenewals": peer.counts.info and SUCCESSION_CAPABILITY in peer.counts.info.capabilities,
         }
         for peer in snapshot.peers
@@ -309,6 +313,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "memoryBytes": snapshot.memory_bytes,
         "acceptedPeers": list(snapshot.accepted_peers),
         "importers": list(snapshot.importers),
+        "linkedFrom": msgspec.to_builtins(snapshot.linked_from),
         "writer": _writer(snapshot.publishing),
         "sharedServices": snapshot.publishing and snapshot.publishing.shared_services,
         "version": __version__,
@@ -357,10 +362,11 @@ def listed_domains(listed: tuple[ListedDomain, ...]) -> list[dict[str, Any]]:
 
 def _gateway(info: PeerInfo | None) -> dict[str, Any]:
     if info is None:
-        return {"namespace": "", "serviceAccount": "", "addresses": []}
+        return {"namespace": "", "serviceAccount": "", "sidecarPort": 0, "addresses": []}
     return {
         "namespace": info.gateway_namespace,
         "serviceAccount": info.gateway_service_account,
+        "sidecarPort": info.sidecar_port,
         "addresses": [
             {"type": each.type, "value": each.value, "port": each.port, "controlPort": each.control_port}
             for each in info.addresses

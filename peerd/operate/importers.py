@@ -1,4 +1,6 @@
-"""Reads and writes the annotation `importers` of a system Namespace."""
+"""Reads and writes the lists of clusters in the annotations of a system Namespace."""
+
+from collections.abc import Mapping
 
 import msgspec
 
@@ -11,10 +13,9 @@ from peerd.operate.plan.steps import Write, patch
 from peerd.operate.trees import NAMESPACE, Tree, annotation
 
 
-def entries(namespace: Tree) -> list[str]:
-    return [
-        entry for entry in split_list(annotation(namespace, IMPORTERS.name) or EVERYBODY) if entry != NOBODY
-    ]
+def entries(namespace: Tree, name: str = IMPORTERS.name) -> list[str]:
+    """Return `*` for a missing annotation, which leaves no cluster out by name."""
+    return [entry for entry in split_list(annotation(namespace, name) or EVERYBODY) if entry != NOBODY]
 
 
 def pins(namespace: Tree, cluster: str) -> list[KnownCluster]:
@@ -34,13 +35,13 @@ def text(listed: list[str]) -> str:
     return ",".join(listed) or NOBODY
 
 
-def write(cluster: Cluster, namespace: Tree, listed: list[str]) -> Write:
-    """Return the patch that writes the list of importers.
+def write(cluster: Cluster, namespace: Tree, lists: Mapping[str, list[str]]) -> Write:
+    """Return the patch that writes *lists*, which are by annotation.
 
     The API server refuses this patch if somebody else has changed *namespace* meanwhile.
     """
     metadata = {
         "resourceVersion": namespace["metadata"]["resourceVersion"],
-        "annotations": {IMPORTERS.name: text(listed)},
+        "annotations": {name: text(listed) for name, listed in lists.items()},
     }
     return patch(cluster, NAMESPACE, namespace, {"metadata": metadata})

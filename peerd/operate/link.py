@@ -1,17 +1,18 @@
 """Link clusters: write Gateways of class `istio-remote`, and wait until the peers are connected."""
 
+import time
 from collections.abc import Callable, Sequence
 from itertools import product
 
 from peerd.kube.resources import GATEWAY
-from peerd.model import keys
+from peerd.model import forms, keys
 from peerd.model.audience import KnownCluster
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import ISSUER
 from peerd.model.mode import RunMode
-from peerd.model.older_versions import renewal_takes_hours
+from peerd.model.older_versions import awaits_link_back, renewal_takes_hours
 from peerd.model.record import Record
-from peerd.operate import card_links, manifests
+from peerd.operate import card_links, linked_from, manifests
 from peerd.operate.apply import owner_of, plan_gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
@@ -19,7 +20,7 @@ from peerd.operate.describe import describe
 from peerd.operate.errors import Attempt, NotDoneError, errors_of
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Link, Side, problem_of, read_sides
-from peerd.operate.pins import plan_new_pin
+from peerd.operate.pins import followed, plan_new_pin
 from peerd.operate.plan.steps import Step, Wait
 from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of
 from peerd.operate.trust import (
@@ -44,7 +45,8 @@ class Wanted(Record, frozen=True):
 
     Each of `pairs` is a source context and a target context, and gets one link. Every cluster also gets a
     link to each cluster in `cards`. If `namespace` is empty, a namespace is chosen for each link.
-    `replace` has the clusters whose links a card may change.
+    `replace` has the clusters whose links a card may change. Links are pinned in any case, but with `pin`
+    the peer's former CAs stop counting at once.
     """
 
     pairs: tuple[tuple[str, str], ...] = ()
@@ -61,7 +63,8 @@ class PlannedLink(Record, frozen=True):
     `manifests` ends with the Gateway. If the Namespace does not exist yet, its manifest comes first.
     `additions` are the trust domains that either cluster must list first. `summary` says what the link
     trusts, if that comes from a file. `replaced` are the links to that cluster in other namespaces, which
-    link_moves.py deletes once this one works.
+    link_moves.py deletes once this one works. `far_side` is the cluster of `card`, if we have access to it.
+    `keeps_cas` says that the link stays pinned as it is.
     """
 
     side: Side
@@ -70,6 +73,9 @@ class PlannedLink(Record, frozen=True):
     additions: tuple[Addition, ...] = ()
     summary: tuple[str, ...] = ()
     replaced: tuple[Link, ...] = ()
+    far_side: Side | None = None
+    keeps_cas: bool = False
+    is_foreign: bool = False  # the card is a file from another team
 
     @property
     def gateway(self) -> Tree:
@@ -125,9 +131,14 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
         namespace, name = present.namespace, present.name
     else:
         namespace, name = choose_namespace(side, card, wanted.namespace), link_name(card.cluster)
+    touched = card_links.touched_links(card, side.links)
+    is_forced = wanted.pin or card.cluster in wanted.replace
+    kept = None if is_forced or not touched else await _kept_pin(side, card, present or touched[0])
     pin = wanted.pin or any(
-        ISSUER.name in (each.tree["metadata"].get("annotations") or {})
-        for each in card_links.touched_links(card, side.links)
+        ISSUER.name in (each.tree["metadata"].get("annotations") or {}) for each in touched
+    )
+    pin |= (
+        kept is None and side.overview.follows_renewals and forms.fits(forms.SHA256, card.certificates.issuer)
     )
     summary = []
     if card in wanted.cards:
@@ -136,6 +147,8 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
             raise NotDoneError(f'cluster "{side.name}": {problem}')
         summary = card_links.summary(card, side.links, own, pin=pin)
     gateway = manifests.remote_gateway(name, namespace, card, side.overview, pin=pin)
+    if kept:
+        gateway["metadata"]["annotations"][ISSUER.name] = kept
     for each in side.links:  # a link that has never worked may not know its cluster
         if each.key == key_of(gateway):
             manifests.correct(gateway, each.tree, manifests.link_annotations(card))
@@ -146,7 +159,21 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     replaced = tuple(each for each in others if is_moved and not each.automatic and not owner_of(each.tree))
     exists = present is not None or await side.cluster.client.get(NAMESPACE, "", namespace) is not None
     trees = (gateway,) if exists else (manifests.namespace(namespace), gateway)
-    return PlannedLink(side, card, trees, additions, tuple(summary), replaced)
+    facts = far_side, kept is not None, card in wanted.cards
+    return PlannedLink(side, card, trees, additions, tuple(summary), replaced, *facts)
+
+
+async def _kept_pin(side: Side, card: Card, link: Link) -> str | None:
+    """Return the pin that an existing link must keep, which may be empty. None means that it gets a new one.
+
+    A new pin would refuse the workloads that still have certificates from the peer's former CA.
+    """
+    if not link.pin and owner_of(link.tree):
+        return ""
+    if not side.overview.follows_renewals:
+        return None
+    cas = (await followed(side.cluster, side.overview.system_namespace, link)).accepted(time.time())
+    return link.pin if card.certificates.issuer in cas and len(cas) > 1 else None
 
 
 def _has_domain_of_its_name(side: Side) -> bool:
@@ -240,12 +267,25 @@ async def steps(link: PlannedLink) -> list[Step]:
 
 async def plan_pin(link: PlannedLink) -> list[Step]:
     """Return the steps after which only the CA that *link* pins counts for its cluster. Write it first."""
-    issuer = annotation(link.gateway, ISSUER.name)
+    issuer = "" if link.keeps_cas else annotation(link.gateway, ISSUER.name)
     return await plan_new_pin(link.side, KnownCluster(link.card.cluster, issuer)) if issuer else []
 
 
-def wait(links: Sequence[PlannedLink], say: Callable[[str], None]) -> Wait:
-    """Return the wait until all links work. It tells of each one that does."""
+async def right_to_call(link: PlannedLink, wanted: Wanted) -> linked_from.Edit | None:
+    """Return the edit that a one-way link needs in the cluster that it calls."""
+    side, called = link.side, link.far_side
+    if called is None or called.links_to(side.name):
+        return None
+    if (called.cluster.context, side.cluster.context) in wanted.pairs:
+        return None
+    return await linked_from.edit(called, add=[linked_from.as_caller(side)])
+
+
+def wait(links: Sequence[PlannedLink], say: Callable[[str], None], *, for_link_back: bool = True) -> Wait:
+    """Return the wait until all links work. It tells of each one that does.
+
+    It does not wait until another team links back. Without *for_link_back*, it waits for no cluster to do so.
+    """
     waiting = list(links)
 
     async def obstacle() -> str:
@@ -258,6 +298,9 @@ def wait(links: Sequence[PlannedLink], say: Callable[[str], None]) -> Wait:
             if renewal_takes_hours(problem):
                 waiting.remove(link)
                 say(f"{direction}: connected and in sync; {problem.partition(': ')[2]}")
+            elif awaits_link_back(problem) and (link.is_foreign or not for_link_back):
+                waiting.remove(link)
+                say(f"{direction}: no calls yet, because {problem.partition(': ')[2]}")
             elif problem:
                 problems.append(f"{direction}: {problem}")
             else:

@@ -1,5 +1,6 @@
 """The page `/debug/overview` of a cluster's control plane."""
 
+from peerd.model.audience import KnownCluster
 from peerd.model.federation import GatewayNamespaces
 from peerd.model.mode import RunMode
 from peerd.operate.clusters import Cluster
@@ -51,6 +52,7 @@ class GatewayPart(Part, frozen=True):
     namespace: str = ""
     service_account: str = ""
     addresses: tuple[Entrance, ...] = ()
+    sidecar_port: int = 0
 
 
 class Writer(Part, frozen=True):
@@ -94,6 +96,7 @@ class Overview(Basics, frozen=True, kw_only=True):
     ca_address: str = ""  # of the CA that signs; empty if peerd does
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)
     importers: tuple[str, ...] | None = None  # None: this peerd is too old to restrict them
+    linked_from: tuple[KnownCluster, ...] | None = None  # None: this peerd admits clusters without a link
     trusted_domains: tuple[TrustedDomain, ...] | None = None  # None: its peerd is too old for the list
 
     def roots_of(self, trust_domain: str) -> tuple[str, ...]:

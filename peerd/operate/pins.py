@@ -3,13 +3,13 @@
 from peerd.kube.base import FORBIDDEN, ApiError
 from peerd.kube.resources import CONFIG_MAP, ISSUERS_CONFIG_MAP, Resource
 from peerd.model.audience import KnownCluster
-from peerd.model.keys import IMPORTERS
-from peerd.operate import importers
+from peerd.model.keys import CLUSTER, IMPORTERS
+from peerd.operate import importers, linked_from
 from peerd.operate.apply import owner_of
 from peerd.operate.clusters import Cluster
 from peerd.operate.links import Link, Side
 from peerd.operate.plan.steps import Step, patch
-from peerd.operate.trees import NAMESPACE, Tree
+from peerd.operate.trees import NAMESPACE, Tree, label
 from peerd.peering.renewals.records import Followed, Records, read_records, write_records
 from peerd.peering.renewals.stores import KEY
 
@@ -29,9 +29,10 @@ def _records(config_map: Tree) -> Records:
 
 
 async def followed(cluster: Cluster, system_namespace: str, link: Link) -> Followed:
-    """Return what has become of the pin of *link*."""
+    """Return what has become of the pin of *link*. Without a pin, return the CAs that peerd has learned."""
     found = await _read(cluster, CONFIG_MAP, system_namespace, ISSUERS_CONFIG_MAP)
-    return _records(found or {}).get(KnownCluster(link.cluster, link.pin)) or Followed(link.pin)
+    name = label(link.tree, CLUSTER) or link.object
+    return _records(found or {}).get(KnownCluster(name, link.pin)) or Followed(link.pin)
 
 
 async def pinned_issuers(cluster: Cluster, system_namespace: str, link: Link) -> set[str]:
@@ -41,7 +42,12 @@ async def pinned_issuers(cluster: Cluster, system_namespace: str, link: Link) ->
 
 async def plan_new_pin(side: Side, pin: KnownCluster) -> list[Step]:
     """Return the steps after which no other CA counts for the cluster of *pin*. Write its link first."""
-    return [*await plan_record(side, pin), *await _plan_importers(side, pin)]
+    # The link admits the cluster now, and an entry in `linked-from` could keep another CA alive.
+    is_listed = any(each.cluster == pin.cluster for each in side.overview.linked_from or ())
+    listed = await _plan_importers(side, pin)
+    if is_listed and not listed and pin not in (side.overview.linked_from or ()):
+        listed = await linked_from.steps(side, remove=[pin.cluster])
+    return [*await plan_record(side, pin), *listed]
 
 
 async def plan_record(side: Side, pin: KnownCluster) -> list[Step]:
@@ -72,5 +78,5 @@ async def _plan_importers(side: Side, pin: KnownCluster) -> list[Step]:
     if owner := owner_of(namespace):
         return [Step(f"{where} belongs to {owner}, and pins another CA; write {entry} in {IMPORTERS} there")]
     entries = [*importers.without(importers.entries(namespace), pin.cluster), entry]
-    write = importers.write(side.cluster, namespace, entries)
+    write = importers.write(side.cluster, namespace, {IMPORTERS.name: entries})
     return [Step(f"{where}: importers now has {entry}", [write], side.cluster.context)]

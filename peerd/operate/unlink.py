@@ -1,14 +1,15 @@
 """Delete links, after showing the effect on global names."""
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from peerd.kube.base import ApiError
 from peerd.kube.resources import GATEWAY, SERVICE_ENTRY
-from peerd.model.audience import EVERYBODY
+from peerd.model.audience import KnownCluster
 from peerd.model.generated import GENERATED_VALUE, is_generated
-from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, IMPORTERS, TRUST_DOMAIN
+from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, TRUST_DOMAIN
 from peerd.model.record import Record
+from peerd.operate import linked_from
 from peerd.operate.apply import owner_of
 from peerd.operate.control_plane import running_replicas
 from peerd.operate.drain import plan_weight
@@ -18,6 +19,7 @@ from peerd.operate.pages import NameRow, read_names
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Step, Write
 from peerd.operate.trees import annotation
+from peerd.operate.ways_in import ways_in
 
 
 class Effect(Record, frozen=True):
@@ -128,14 +130,59 @@ def sentences(side: Side, links: Sequence[Link], result: Effect) -> list[str]:
     return lines if len(lines) > 1 else [*lines, "  it serves no names"]
 
 
+class Callers(Record, frozen=True):
+    """What `unlink` changes for those who call `side`.
+
+    The clusters in `ending` lose their entry in `linked-from`. Those in `staying` get one, because their link
+    becomes a one-way link. `remarks` name the ways in that stay open.
+    """
+
+    side: Side
+    ending: frozenset[str]
+    staying: tuple[KnownCluster, ...]
+    remarks: tuple[str, ...]
+
+
+async def callers_of(
+    side: Side,
+    sides: Sequence[Side],
+    pairs: Collection[tuple[str, str]],
+    deleted: Mapping[str, Collection[str]],
+) -> Callers:
+    """*pairs* are as for `links_between`. *deleted* has the keys of the links to delete, by cluster id."""
+    here, by_context = side.cluster.context, {each.cluster.context: each for each in sides}
+    own = deleted.get(side.name, ())
+    unlinked = {link.cluster for link in side.links if link.key in own}
+    listed = {each.cluster for each in linked_from.callers(side, await linked_from.system_namespace(side))}
+    ending, staying = set(), []
+    for source, target in pairs:
+        if target == here and (caller := by_context.get(source)):
+            links = {link.key for link in caller.links_to(side.name)}
+            if links.issubset(deleted.get(caller.name, ())) and (links or caller.name in unlinked | listed):
+                ending.add(caller.name)
+        elif source == here and target not in by_context:
+            ending |= {target} & (unlinked | listed)
+        elif source == here and (target, source) not in pairs:
+            other = by_context[target]
+            if other.name in unlinked and other.links_to(side.name):
+                staying.append(linked_from.as_caller(other))
+    remarks = [line for cluster in sorted(ending) for line in await ways_in(side, cluster, own)]
+    return Callers(side, frozenset(ending & listed), tuple(staying), tuple(remarks))
+
+
 async def delete_all(
     links: Sequence[tuple[Side, Sequence[Link]]],
+    callers: Sequence[Callers],
     drain_seconds: float,
     say: Callable[[str], None],
     attempt: Attempt,
 ) -> None:
     """Drain the links for *drain_seconds*, so that new connections go elsewhere. Then delete the links."""
     flat = [(side, link) for side, group in links for link in group]
+    for each in callers:
+        if each.staying:  # an error here ends the command, because the deletion would fail their calls
+            with errors_of(each.side.cluster.context):
+                await carry_out_and_tell(await linked_from.steps(each.side, add=each.staying), say)
     if drain_seconds:
         for side, link in flat:
             with attempt(), errors_of(side.cluster.context):
@@ -144,6 +191,12 @@ async def delete_all(
     for side, link in flat:
         with attempt():
             await carry_out_and_tell([_plan_deletion(side, link)], say)
+    for each in callers:
+        with attempt(), errors_of(each.side.cluster.context):
+            if each.ending:
+                await carry_out_and_tell(await linked_from.steps(each.side, remove=each.ending), say)
+        for line in each.remarks:
+            say(line)
 
 
 def deletion(side: Side, link: Link) -> Write:
@@ -152,13 +205,6 @@ def deletion(side: Side, link: Link) -> Write:
 
 def _plan_deletion(side: Side, link: Link) -> Step:
     lines = [f'Gateway {link} deleted in cluster "{side.name}"']
-    importers = side.overview.importers
-    if importers is None or {EVERYBODY, link.cluster}.intersection(importers):
-        lines.append(
-            f'"{link.cluster}" may still call "{side.name}", and keeps its open connections. To end'
-            f" that, list only other clusters, or none, in the annotation {IMPORTERS} of Namespace"
-            f" {side.overview.system_namespace}"
-        )
     domain = annotation(link.tree, TRUST_DOMAIN.name) or side.overview.trust_domain
     if any(trusted.name == domain for trusted in side.overview.trusted_domains or ()):
         lines.append(f"{domain} stays trusted until you delete its ConfigMap with the label {DOMAIN_LABEL}")

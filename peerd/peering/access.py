@@ -5,16 +5,17 @@ from collections.abc import Callable, Iterable
 
 from peerd.model.audience import Audience, KnownCluster
 from peerd.model.federation import PeerInfo, RemotePeer
-from peerd.model.identity import PeerRefusedError, SpiffeId, check_peer
-from peerd.model.keys import IMPORTERS
+from peerd.model.identity import PeerRefusedError, SpiffeId, check_peer, parse_spiffe_id
+from peerd.model.keys import IMPORTERS, LINKED_FROM
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.messages import Hello, PeerProtocolError, incompatible, parse_hello
 from peerd.peering.core.validation import expected_identity
+from peerd.peering.linked_clusters import LinkedClusters
 from peerd.transport.base import PeerCertificate, StatusCode, Stream, StreamClosed
 
 
 def is_barred(closed: StreamClosed) -> bool:
-    """Return whether a peer ended our stream because its list of importers leaves us out."""
+    """Return whether a peer ended our stream because we may not import from it."""
     return closed.code is StatusCode.PERMISSION_DENIED and IMPORTERS.name in closed.message
 
 
@@ -22,8 +23,8 @@ class PeerAuthorizer:
     """Accepts control planes by identity and issuer.
 
     An identity is accepted if it has the namespace and service account of our own control plane, and its
-    trust domain is ours, one of *trust_domains* or *listed*. A peer with such an identity can link to us even
-    if we have no Gateway for that peer. An identity is also accepted if one of our Gateways names it.
+    trust domain is ours, one of *trust_domains* or *listed*. It is also accepted if one of our Gateways names
+    it. The peer's cluster must be in the list of importers or, without such a list, among the *linked* ones.
 
     *own* returns our present identity, which may change: the mesh can move to another trust domain.
 
@@ -39,7 +40,9 @@ class PeerAuthorizer:
         *,
         answered: Callable[[ObjectKey], bool] = lambda _gateway: False,
         listed: Callable[[], Iterable[str]] = tuple,
+        linked: LinkedClusters | None = None,
     ) -> None:
+        self._linked = linked
         self._listed = listed
         self._cluster = cluster
         self._own = own
@@ -49,7 +52,7 @@ class PeerAuthorizer:
         self._importers: frozenset[KnownCluster] | None = None
 
     def set_importers(self, importers: Audience | None) -> None:
-        """From now on, accept only these clusters. None means all."""
+        """From now on, accept only these clusters. None means that there is no list."""
         self._importers = None if importers is None else frozenset(importers.clusters)
 
     def configure(self, name: str, remote: RemotePeer | None) -> Callable[[str, SpiffeId], bool] | None:
@@ -85,7 +88,10 @@ class PeerAuthorizer:
             if gateway.cluster == hello.cluster and _pin(gateway):
                 self._check(hello, certificate, *gateway.issuers)
         issuer = certificate.issuer_key_sha256
-        if self._importers is not None and KnownCluster(hello.cluster, issuer) not in self._importers:
+        peer = KnownCluster(hello.cluster, issuer)
+        if self._importers is None:
+            self._check_linked(peer, hello, certificate)
+        elif peer not in self._importers:
             raise StreamClosed(
                 StatusCode.PERMISSION_DENIED,
                 f"cluster {self._cluster} does not let cluster {hello.cluster} import; its operator can add"
@@ -94,6 +100,17 @@ class PeerAuthorizer:
         if reason := incompatible(hello):
             raise StreamClosed(StatusCode.FAILED_PRECONDITION, reason)
         return hello, certificate
+
+    def _check_linked(self, peer: KnownCluster, hello: Hello, certificate: PeerCertificate) -> None:
+        identity, own_domain = parse_spiffe_id(certificate.uris[0]), self._own().trust_domain
+        if self._linked is not None and not self._linked.admit(peer, hello.network, identity, own_domain):
+            # The peer moves its calls away only if the message names `importers` (`is_barred`).
+            raise StreamClosed(
+                StatusCode.PERMISSION_DENIED,
+                f"cluster {self._cluster} has no link to cluster {peer.cluster} and no annotation {IMPORTERS}"
+                f"; its operator can link back, or add {peer.cluster}={peer.issuer} to the annotation"
+                f" {LINKED_FROM} of its system Namespace",
+            )
 
     def identify(self, stream: Stream) -> tuple[Hello, PeerCertificate]:
         """Like `authorize`, but accept a control plane of any cluster."""

@@ -8,7 +8,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from peerd.model.keys import IMPORT_NAMESPACES, IMPORTERS
+from peerd.model.keys import IMPORT_NAMESPACES, IMPORTERS, ISSUER, LINKED_FROM
 from peerd.operate.trees import conditions
 from peerd.publish.conditions import CONNECTED
 from tests.support.apiserver import kubeconfig
@@ -34,7 +34,14 @@ async def pair(running):
     yield running
     for cluster in running:
         await cluster.disconnect()
+        annotate(cluster, IMPORTERS, None)
+        annotate(cluster, LINKED_FROM, None)
         await asyncio.to_thread(cluster.api.reset)
+
+
+def annotate(cluster, key, value):
+    namespace = kube_object("Namespace", "istio-system")
+    cluster.api.admin.patch(namespace, {"metadata": {"annotations": {key.name: value}}})
 
 
 def applied(here, there):
@@ -195,11 +202,11 @@ async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
     assert without_status(link) in map(without_status, gateways(east))
     ending = {line.strip() for line in lines if line.startswith("    ")}
     lines = await run("unlink", "--cluster=west", "--contexts=east", "--yes", "--drain=1s")
-    assert lines[-3].endswith(": draining weight 75 -> 100")
-    assert lines[-2] == 'Gateway istio-system/istio-remote-peer-west deleted in cluster "east"'
-    assert lines[-1].startswith('  "west" may still call "east"')
+    assert lines[-2].endswith(": draining weight 75 -> 100")
+    assert lines[-1] == 'Gateway istio-system/istio-remote-peer-west deleted in cluster "east"'
     await client.until(lambda: len(client.services) <= len(before) - len(ending), 30, "the end of names")
     assert before - set(client.services) == {f"shop/{host}" for host in ending}
+    await run("unlink", "--contexts=east,west", "--yes")  # west still admits east
     assert await run("unlink", "--contexts=east,west") == ["There is nothing to unlink."]
 
 
@@ -384,27 +391,58 @@ async def test_a_one_way_link_holds_although_the_other_cluster_links_back(pair, 
         done = await peerd("multicluster", *words, config=config, code=code)
         return done.stdout + done.stderr
 
-    def annotate(cluster, value):
-        namespace = kube_object("Namespace", "istio-system")
-        cluster.api.admin.patch(namespace, {"metadata": {"annotations": {IMPORTERS.name: value}}})
+    await run("expose", "--contexts=east,west")
+    said = await run("link", "--from=east", "--to=west", "--one-way")
+    assert 'Namespace istio-system of cluster "east": importers linked clusters -> none\n' in said
+    assert 'Namespace istio-system of cluster "west": linked-from now admits east\n' in said
+    assert (
+        "Namespace"
+        not in (await run("link", "--from=east", "--to=west", "--one-way")).partition("already")[2]
+    )
+
+    # The command repeats the link's status, which a busy peerd may write after the command has given up.
+    advice = re.compile(r"does not let cluster west import; its operator can add (\S+) to")
+    link_back = "link", "--from=west", "--to=east", "--wait=1s"
+    refusal = await until(lambda: run(*link_back, code=1), advice.search)
+    (entry,) = set(advice.findall(refusal))
+    annotate(east, IMPORTERS, entry)
+    assert '"west" to "east": connected and in sync' in await run("link", "--from=west", "--to=east")
+
+    annotate(east, IMPORTERS, "west?")
+    assert "is not a cluster id" in await run("link", "--from=east", "--to=west", "--one-way", code=1)
+
+
+async def test_the_right_to_call_follows_link_and_unlink(pair, tmp_path):
+    east, west = pair
+    config = write_kubeconfig(tmp_path / "config", {each.name: each.api for each in pair})
+
+    async def run(*words):
+        done = await peerd("multicluster", *words, config=config)
+        return done.stdout + done.stderr
+
+    def easts_link():
+        return next(tree for tree in gateways(east) if tree["spec"]["gatewayClassName"] == "istio-remote")
+
+    def refusal():
+        return conditions(easts_link())[CONNECTED]["message"]
 
     await run("expose", "--contexts=east,west")
-    try:
-        said = await run("link", "--from=east", "--to=west", "--one-way")
-        assert 'Namespace istio-system of cluster "east": importers * -> none\n' in said
-        assert re.search(r'cluster "west": importers \* -> \*,east=[0-9a-f]{64}\n', said)
-        assert (await run("link", "--from=east", "--to=west", "--one-way")).count("already") == 2
+    await run("link", "--contexts=east,west")
+    assert ISSUER.name in easts_link()["metadata"]["annotations"]
+    connected = conditions(easts_link())[CONNECTED]
+    said = await run("unlink", "--from=west", "--to=east", "--yes")
+    assert '"west" may still call "east", because Gateway' in said
+    assert 'cluster "west": linked-from now admits east' in said
+    await asyncio.sleep(1)
+    assert conditions(easts_link())[CONNECTED] == connected, "east's link has become a one-way link"
 
-        # The command repeats the link's status, which a busy peerd may write after the command has given up.
-        advice = re.compile(r"does not let cluster west import; its operator can add (\S+) to")
-        link_back = "link", "--from=west", "--to=east", "--wait=1s"
-        refusal = await until(lambda: run(*link_back, code=1), advice.search)
-        (entry,) = set(advice.findall(refusal))
-        annotate(east, entry)
-        assert '"west" to "east": connected and in sync' in await run("link", "--from=west", "--to=east")
+    assert "may still call" not in await run("unlink", "--cluster=east", "--contexts=west", "--yes")
+    await until(refusal, lambda message: LINKED_FROM.name in message)
+    card = tmp_path / "west.yaml"
+    card.write_text((await peerd("multicluster", "card", "--context=west", config=config)).stdout)
+    assert "no calls yet" in await run("link", "--context=east", f"--peer={card}")
+    assert f"{LINKED_FROM}=east=" in await run("link", "--from=east", "--to=west", "--generate")
+    assert "connected and in sync" in await run("link", "--from=east", "--to=west")
 
-        annotate(east, "west?")
-        assert "is not a cluster id" in await run("link", "--from=east", "--to=west", "--one-way", code=1)
-    finally:
-        for cluster in pair:
-            annotate(cluster, None)
+    annotate(west, IMPORTERS, "*")
+    assert '"east" may still call "west"' in await run("unlink", "--from=east", "--to=west", "--yes")

@@ -2,9 +2,10 @@
 
 import yaml
 
-from tests.real.clusters import at_once
+from tests.real.clusters import SYSTEM, at_once
 from tests.real.empty import is_standalone, releases, wipe
 from tests.real.istio import HELMS
+from tests.real.joined.team import WESTS_ROOT
 from tests.real.operators import NEW_IMAGE, PLACES, ROLES, ROOT, SMALL_PEERD, Operator
 from tests.real.pods import cpu
 
@@ -20,17 +21,21 @@ class Installation:
 
     def __init__(self, clusters, folder):
         assert NEW_IMAGE, "NEW_IMAGE must name the image of this checkout"
-        self.clusters = clusters
+        self.clusters, self.west = clusters, clusters[1]
         self.operator = Operator(folder, clusters, HELMS[0])
         self.operator.use_checkout()
 
     def prepare(self):
         """Replace any other mesh. If an earlier run has installed this one, only upgrade it."""
-        if not all(map(is_standalone, self.clusters)):
+        is_new = not all(map(is_standalone, self.clusters)) or not self.west.get("secret", WESTS_ROOT, SYSTEM)
+        if is_new:
             at_once(wipe, filter(releases, self.clusters))
             self.operator.run("peerd certs root --dir certs")
             self.operator.run(f"peerd certs cluster {' '.join(ROLES)} --root certs --dir certs")
         at_once(self.install, self.clusters)
+        if is_new:
+            files = f"--from-file={self.operator.folder / 'certs'}"
+            self.west.kubectl("create", "secret", "generic", WESTS_ROOT, files, namespace=SYSTEM)
         self.operator.run(f"peerd multicluster link --contexts {','.join(ROLES)}")
 
     def install(self, cluster, image=NEW_IMAGE, source=ROOT):

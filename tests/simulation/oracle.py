@@ -12,8 +12,10 @@ from peerd.derive.world import World
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
 from peerd.gateway.envoy_listeners import encode_listener
 from peerd.gateway.envoy_routes import encode_route
+from peerd.model.audience import Audience, KnownCluster
 from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange, ProbeChange, TrustChange
 from peerd.model.federation import FederationScope, Freshness, PeerView, Trust
+from peerd.model.identity import CallerKind
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.model.routing import Health, Probed, ProbedAddress
 from peerd.xds.core.address import encode_address
@@ -34,12 +36,14 @@ class Oracle:
         """Return the resource versions that each replica must serve, by replica, type and name."""
         replicas = {each.name: each for cluster in self._clusters.values() for each in cluster.replicas}
         allocated = {name: each.peerd._allocator.restore() for name, each in replicas.items()}
-        inputs = [(each.changes, each.older) for each in self._clusters.values()], allocated
+        admitted = {name: _admitted(each.peerd) for name, each in replicas.items()}
+        inputs = [(each.changes, each.older) for each in self._clusters.values()], allocated, admitted
         if inputs != self._inputs:
             own = {name: _Derived(each.cluster, allocated[name]) for name, each in replicas.items()}
             exports = {name: own[each.replicas[0].name].exports() for name, each in self._clusters.items()}
             self._versions = {
-                name: each.versions(self._imports(each.cluster, exports)) for name, each in own.items()
+                name: each.versions(self._imports(each.cluster, exports), admitted[name])
+                for name, each in own.items()
             }
             self._inputs = inputs
         return self._versions
@@ -96,7 +100,7 @@ class _Derived:
         info, parts = msgspec.structs.replace(self._seen.info, lineage="any", version="any"), self._seen.parts
         return info, *(dict(parts[part]) for part in ("exports", "flat_exports", "segment_flat_exports"))
 
-    def versions(self, imports):
+    def versions(self, imports, admitted):
         """Return the version of each resource, derived from the cluster's objects and *imports*."""
         self._derive([*self._own, *imports])
         parts = self._seen.parts
@@ -108,7 +112,7 @@ class _Derived:
             AUTHORIZATION: _encoded(policies, encode_policy),
         }
         if self.cluster.gateway:
-            route = encode_route()
+            route = encode_route((), admitted)
             by_type |= {
                 CLUSTER: _encoded(parts["gateway_clusters"], encode_cluster),
                 ENDPOINT: _encoded(parts["gateway_endpoints"], encode_endpoints),
@@ -116,6 +120,15 @@ class _Derived:
                 ROUTE: {route.name: route.version},
             }
         return by_type
+
+
+def _admitted(peerd):
+    """Return whom the gateway must admit: the CAs that peerd has learned, and that of each connected peer."""
+    linked = peerd.world.inputs.linked.values.get("")
+    issuers = sorted(
+        {each.caller.issuer_key_sha256 for each in peerd.registry if each.caller.kind is CallerKind.PEER}
+    )
+    return linked and Audience((*linked.clusters, *(KnownCluster("", issuer) for issuer in issuers)))
 
 
 def _encoded(records, encode):

@@ -180,7 +180,9 @@ class Mesh:
         for peer in (self.east, self.north):
             cluster = SimpleNamespace(client=KubeClient(peer.api.transport()), context=peer.name)
             side = SimpleNamespace(
-                cluster=cluster, name=peer.name, overview=SimpleNamespace(system_namespace=SYSTEM)
+                cluster=cluster,
+                name=peer.name,
+                overview=SimpleNamespace(system_namespace=SYSTEM, linked_from=()),
             )
             for step in await plan_new_pin(side, KnownCluster("west", _key(self.west.ca))):
                 await carry_out(step, print, 0)

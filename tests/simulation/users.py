@@ -1,7 +1,9 @@
 """Actions of users and operators. Each action changes objects and updates the truth (truth.py)."""
 
+from peerd.model.keys import IMPORTERS, NETWORK
 from tests.simulation.replica import gateway_key
 from tests.simulation.truth import GLOBAL, SEGMENT, TAKEOVER, Service
+from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs import clusters as objects
 
 _LABELS = {
@@ -23,6 +25,9 @@ class Users:
         self.moved_at = {}  # by cluster: when its gateway last got another address
         self._dead = {}  # by viewer and peer: addresses at which nobody answers
         self.pins = {}  # by peer: the key of the CA to which its links are pinned
+        self._admit_all = (
+            set()
+        )  # the clusters that are called without a link back; the others have the default
         self.policies = {name: set() for name in truth.clusters}
 
     # -- Services ----------------------------------------------------------------------------------------
@@ -128,9 +133,26 @@ class Users:
         self.truth.expiry[viewer, peer] = expire_after
         self._write_gateway(viewer, peer)
         self.truth.touch_peer(viewer, peer, self.loop.time())
+        self.loop.call_soon(self._admit_one_way_links)  # the link back may follow at once
+
+    def _admit_one_way_links(self):
+        """These users replace CAs without a proof, which no entry in `linked-from` would follow."""
+        links = self.truth.links
+        for cluster in self.clusters:
+            if links[cluster] and any(
+                cluster in links[each] for each in self.clusters.keys() - links[cluster]
+            ):
+                self._admit_everybody(cluster)
+
+    def _admit_everybody(self, cluster):
+        if cluster not in self._admit_all:
+            self._admit_all.add(cluster)
+            self.note(cluster, "it admits every cluster")
+            self._put_system(cluster)
 
     def unlink(self, viewer, peer):
         self.note(viewer, f"unlink {peer}")
+        self._admit_everybody(viewer)
         self.truth.links[viewer].discard(peer)
         self.clusters[viewer].apply(objects.gone("Gateway", "istio-system", gateway_key(peer).name))
         self.truth.touch_peer(viewer, peer, self.loop.time())
@@ -166,6 +188,7 @@ class Users:
         With *says_so*, the Gateway's labels name *viewer* too.
         """
         self.mirrors[viewer] = peer, says_so
+        self._admit_everybody(viewer)
         note = f"its Gateway to {peer} leads to itself{', and says so' if says_so else ''}"
         self._edit_gateway(viewer, peer, note)
 
@@ -246,12 +269,19 @@ class Users:
                 each.apply(objects.put("Segment", tree))
         self._write_system(cluster)
 
+    def _put_system(self, cluster):
+        segment = self.truth.segments[cluster]
+        labels = {NETWORK: self.clusters[cluster].network} | (
+            {"admin.solo.io/segment": segment} if segment else {}
+        )
+        annotations = {IMPORTERS.name: "*"} if cluster in self._admit_all else None
+        tree = kube_object("Namespace", "istio-system", labels=labels, annotations=annotations)
+        self.clusters[cluster].apply(objects.put("Namespace", tree))
+
     def _write_system(self, cluster):
         """Write the system Namespace, which sets network and segment. All exports of the cluster change."""
-        segment, now = self.truth.segments[cluster], self.loop.time()
-        labels = {"admin.solo.io/segment": segment} if segment else {}
-        self.clusters[cluster].placed_at = now
-        self.clusters[cluster].apply(objects.system(self.clusters[cluster].network, labels))
+        now = self.clusters[cluster].placed_at = self.loop.time()
+        self._put_system(cluster)
         for viewer in self.clusters:
             if viewer == cluster or cluster in self.truth.links[viewer]:
                 self.truth.rerouted(viewer, cluster, now)

@@ -1,8 +1,8 @@
 """Turns lists of cluster ids into the CAs that sign for those clusters.
 
 A cluster can claim any id, and under a common root its CA can sign any trust domain. So only an operator can
-say which CA belongs to an id: by pinning a link, or in the annotation `importers`. If that is not known, or
-does not tell the cluster from one that is not listed, the cluster is left out.
+say which CA belongs to an id: by pinning a link, or in an annotation. If that is not known, or does not
+tell the cluster from one that is not listed, the cluster is left out.
 """
 
 from collections.abc import Iterable
@@ -18,14 +18,14 @@ from peerd.derive.problems import keyed, some_of
 from peerd.model.audience import Audience, ClusterList, KnownCluster
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import RemotePeer
-from peerd.model.keys import EXPORT_TO, IMPORTERS, SIDECAR_PORT
+from peerd.model.keys import EXPORT_TO, IMPORTERS, LINKED_FROM, SIDECAR_PORT
 from peerd.model.problems.exports import ExportProblem
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.record import Record
 
 
 class _Peer(Record, frozen=True):
-    """What a link, or an entry of `importers`, says about a cluster."""
+    """What a link, or an entry of `importers` or `linked-from`, says about a cluster."""
 
     name: str  # its id; if the link does not say that, the link's key
     issuers: tuple[str, ...]
@@ -52,7 +52,10 @@ class _Choice(Record, frozen=True):
 
 
 class Audiences:
-    """`importers` has a record under `ONLY` unless every cluster may import."""
+    """`importers` has a record under `ONLY` while the operator lists the clusters that may import.
+
+    Without a list, only linked clusters may (peering/linked_clusters.py). That changes nothing in derivation.
+    """
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._settings = given.settings
@@ -123,7 +126,8 @@ class Audiences:
 
     def _all_peers(self, ctx: Context, _key: str) -> _Peers:
         listed, network = ctx.get(self._listed, ONLY), self._mesh.of(ctx).network
-        pins = () if listed is None else listed.pins
+        one_way = LINKED_FROM.read(ctx.get(self._namespaces, self._settings.system_namespace)) or ()
+        pins = (*(() if listed is None else listed.pins), *one_way)
         pinned = (_Peer(pin.cluster, ctx.get(self._renewed, pin) or (pin.issuer,)) for pin in pins)
         every = [
             each for each in (*ctx.find(self._links, ONLY), *pinned) if each.name != self._settings.cluster_id

@@ -4,8 +4,8 @@ from peerd.model.problems.base import OR_RUN_ISTIOD, Area, Error, Info, Warn
 from peerd.model.problems.network_policies import ALLOW, DROPS
 
 _PIN = (
-    "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
-    " peering.peerd.io/importers of the system Namespace"
+    "run `peerd multicluster link`, or write <cluster>=<issuer> in the annotation"
+    " peering.peerd.io/linked-from of the system Namespace"
 )
 IF_ELSEWHERE = (
     "no linked cluster offers a ready endpoint either. If it runs in another cluster, check that this one is"

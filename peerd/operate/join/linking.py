@@ -9,16 +9,17 @@ from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import GATEWAY, ROOTS_KEY
 from peerd.model import keys
 from peerd.model.kube.gateway import REMOTE_CLASS
+from peerd.model.older_versions import awaits_link_back
 from peerd.operate import link, pins
 from peerd.operate.control_plane import PageError
 from peerd.operate.describe import describe
 from peerd.operate.errors import NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.install.running_istio import argument
-from peerd.operate.join import families, values
+from peerd.operate.join import families, one_way_links, values
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.link_moves import finish_move
-from peerd.operate.links import Link, find_links, read_side
+from peerd.operate.links import Link, find_links, problem_of, read_side
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Action, Later, Wait, Write
@@ -74,9 +75,10 @@ async def accepts(site: Site, other: Other, present: Link) -> bool:
     A pin that has followed a renewal must stay. A new one would refuse the former CA too early.
     """
     issuer = _issuer(other)
-    if not present.pin:
-        return not issuer
     record = await pins.followed(site.cluster, site.istio.namespace, present)
+    if not present.pin:
+        is_renewed = record.current == issuer and len(record.accepted(time.time())) > 1
+        return not issuer or (is_renewed and other.name not in site.options.replace)
     if other.name in site.options.replace:
         return issuer == record.current
     accepted = set(record.accepted(time.time()))
@@ -192,8 +194,18 @@ async def _write(site: Site, other: Other, planned: link.PlannedLink) -> list[Ac
     def say(line: str) -> None:
         site.options.say(f"  {line}")
 
+    if not site.peerd:
+        writes.append(Later(partial(one_way_links.end_strangers, site)))
     writes.append(Later(partial(finish_move, planned, say, site.options.patience)))
-    return [*writes, link.wait([planned], say)] if site.options.patience else writes
+    if not site.options.patience:
+        return writes
+    if isinstance(other, CardPeer):
+        return [*writes, link.wait([planned], say)]
+    # A cluster refuses a link until it has one back. So the second link of a pair also waits for the first.
+    back = [each for each in await read_links(other) if each.cluster == site.name]
+    is_refused = any(awaits_link_back(problem_of(each.tree)) for each in back)
+    both = [planned, await read_link(other, site)] if is_refused else [planned]
+    return [*writes, link.wait(both, say, for_link_back=bool(back))]
 
 
 async def _end_other_cas(site: Site, planned: link.PlannedLink) -> None:

@@ -1,4 +1,4 @@
-"""Takes a forgotten cluster out of the lists that admit it. Under a common root, only they keep it out."""
+"""Takes a forgotten cluster out of the lists that would admit it even without a link."""
 
 from collections.abc import Set
 
@@ -6,14 +6,15 @@ from peerd.kube.base import FORBIDDEN, NOT_FOUND
 from peerd.kube.resources import SERVICE, SERVICE_ENTRY
 from peerd.model.audience import EVERYBODY
 from peerd.model.key_values import split_list
-from peerd.model.keys import EXPORT_TO, IMPORTERS
+from peerd.model.keys import EXPORT_TO, IMPORTERS, LINKED_FROM
 from peerd.operate import importers
-from peerd.operate.apply import owner_of
+from peerd.operate.apply import owner_of, owner_of_annotation
 from peerd.operate.install.running_istio import argument
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of
 
 _SHOWN = 10
+_LISTS = IMPORTERS, LINKED_FROM
 
 
 async def _system(site: Site) -> Tree:
@@ -25,29 +26,32 @@ def _clusters(text: str) -> set[str]:
 
 
 async def importers_of(site: Site) -> set[str]:
-    return set(
-        map(importers.cluster_of, importers.without(importers.entries(await _system(site)), EVERYBODY))
-    )
+    namespace = await _system(site)
+    entries = (entry for key in _LISTS for entry in importers.entries(namespace, key.name))
+    return set(map(importers.cluster_of, entries)) - {EVERYBODY}
 
 
 async def plan_removal(plan: Plan, site: Site, gone: Set[str]) -> None:
     """Edit `importers`, and name the lists that others own."""
     if not gone:
         return
-    namespace = await _system(site)
-    if names := ", ".join(sorted(gone & _clusters(annotation(namespace, IMPORTERS.name)))):
-        kept = importers.without(importers.entries(namespace), *gone)
-        where = f"the annotation {IMPORTERS} of Namespace {site.istio.namespace}"
-        if owner := owner_of(namespace):
-            plan.notes.append(
-                f"{site}: {names} MAY STILL IMPORT AND CALL, because {where} belongs to {owner}; set it to"
-                f" '{importers.text(kept)}' there"
-            )
-        else:
-            effect = f"those from {names} FAIL wherever only listed clusters may call"
-            plan.add(
-                site, f"Remove {names} from {where}", effect, importers.write(site.cluster, namespace, kept)
-            )
+    namespace, edits, names_by_key = await _system(site), {}, []
+    for key in _LISTS:
+        if names := ", ".join(sorted(gone & _clusters(annotation(namespace, key.name)))):
+            kept = importers.without(importers.entries(namespace, key.name), *gone)
+            where = f"the annotation {key} of Namespace {site.istio.namespace}"
+            if owner := owner_of(namespace) if key is IMPORTERS else owner_of_annotation(namespace, key.name):
+                plan.notes.append(
+                    f"{site}: {names} MAY STILL IMPORT AND CALL, because {where} belongs to {owner}; set it"
+                    f" to '{importers.text(kept)}' there"
+                )
+            else:
+                edits[key.name] = kept
+                names_by_key.append((names, where))
+    if edits:
+        title = "Remove " + ", and ".join(f"{names} from {where}" for names, where in names_by_key)
+        effect = f"those from {names_by_key[0][0]} FAIL wherever only listed clusters may call"
+        plan.add(site, title, effect, importers.write(site.cluster, namespace, edits))
     allowed = argument(site.peerd, "--linking-allow") if site.peerd else ""
     if names := ", ".join(sorted(gone & _clusters(allowed))):
         plan.notes.append(f"{site}: {names} MAY LINK AGAIN; remove that from peerd's setting linking-allow")

@@ -8,8 +8,11 @@ from functools import partial
 
 from peerd.kube.resources import DEPLOYMENT, SECRET
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
+from peerd.model.older_versions import awaits_link_back
 from peerd.operate.control_plane import PEERDS, NoSuchPageError, PageError, running_replicas
+from peerd.operate.join.linking import read_links
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, revision_of
+from peerd.operate.links import problem_of
 from peerd.operate.pages import MIRRORS
 from peerd.operate.plan.steps import Action, Later, Wait, Write, delete, patch
 from peerd.operate.trees import Tree, annotation
@@ -126,7 +129,11 @@ async def not_read(
     if secret is None or view.second_ids != annotation(secret, SECOND_IDS):
         return f"peerd does not keep Secret {view.secret} up to date: {view.error or 'see its log'}"
     done = {mirror.cluster: mirror.settled if settled else mirror.taken for mirror in view.mirrors}
-    if waiting := sorted(name for name in (done if peers is None else peers) if not done.get(name)):
+    waiting = sorted(name for name in (done if peers is None else peers) if not done.get(name))
+    if waiting:  # a peer of another team has no mirror until that team links back
+        refused = {each.cluster for each in await read_links(site) if awaits_link_back(problem_of(each.tree))}
+        waiting = [name for name in waiting if name not in refused]
+    if waiting:
         fix = f"let istiod reach {view.url}, and run `peerd check {site.cluster.option}`"
         return f"not every istiod reads peerd's mirror of {', '.join(waiting)}; {view.error or fix}"
     return ""

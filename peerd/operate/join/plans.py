@@ -18,6 +18,7 @@ from peerd.operate.join import (
     linking,
     mesh_settings,
     mirrors,
+    one_way_links,
     pairs,
     reach,
     releases,
@@ -103,8 +104,12 @@ async def _plan_peerds(plan: Plan, sites: Sequence[Site], joining: set[Site]) ->
     images.choose(plan, installed, joining)
     for site in sites:
         await takeovers.plan_downgrade(plan, site)
+    first_install = len(plan.steps)
     planned = {site: await releases.plan_install(plan, site, live) for site, live in installed.items()}
-    if any(site.peerd and not site.has_foreign_peerd and not site.journal.installed for site in sites):
+    if upgraded := [e for e in sites if e.peerd and not e.has_foreign_peerd and not e.journal.installed]:
+        installs, plan.steps[first_install:] = plan.steps[first_install:], []
+        await one_way_links.plan_upgrade(plan, upgraded, sites)
+        plan.steps += installs
         closures = await upgrade_closures([site.cluster for site in sites if site.peerd])
         plan.notes += (f"{context}: {each.message}; {each.fix}" for context, each in closures)
     for site, after in planned.items():

@@ -11,11 +11,12 @@ from msgspec.structs import replace
 from peerd.identity.succession import Proof, ProofError
 from peerd.limits import SUCCESSION_BYTES
 from peerd.model.federation import RemotePeer
-from peerd.model.identity import parse_spiffe_id
+from peerd.model.identity import PeerRefusedError, parse_spiffe_id
 from peerd.model.resource import DELTA_METHOD
 from peerd.peering.access import PeerAuthorizer
 from peerd.peering.core.messages import Hello
-from peerd.peering.core.validation import expected_identity
+from peerd.peering.core.validation import check_certificate, expected_identity
+from peerd.peering.linked_clusters import LinkedClusters
 from peerd.peering.renewals.pins import Pins
 from peerd.transport.base import (
     Allowance,
@@ -45,7 +46,10 @@ class Exchange:
         derived: Callable[[], Awaitable[None]],
         tls: TlsSource,
         revoked: Callable[[], Set[int]],
+        *,
+        linked: LinkedClusters | None = None,
     ) -> None:
+        self.linked = linked
         self._own = own
         self._pins = pins
         self._derived = derived
@@ -59,9 +63,23 @@ class Exchange:
             await self._ask(channel, remote, hello, own)
         stream = await channel.open(DELTA_METHOD, replace(hello, has_pin=bool(remote.pin)).metadata())
         shown = stream.certificate
-        if not own and remote.pin and shown and shown.issuer_key_sha256 != remote.issuers[0]:
+        if remote.pin:
+            is_news = not own and shown is not None and shown.issuer_key_sha256 != remote.issuers[0]
+        else:
+            is_news = self._learn(remote, shown)
+        if is_news:
             await self._ask(channel, remote, hello, own)
         return stream
+
+    def _learn(self, remote: RemotePeer, shown: PeerCertificate | None) -> bool:
+        """Take the CA from the handshake, because the peer may refuse us until we have admitted it."""
+        if self.linked is None or shown is None:
+            return False
+        try:
+            check_certificate(remote, shown)
+        except PeerRefusedError:
+            return False  # the link reports it
+        return self.linked.answered(remote, shown.issuer_key_sha256)
 
     async def _ask(self, channel: Channel, remote: RemotePeer, hello: Hello, own: bytes) -> None:
         stream, answer = await channel.open(SUCCESSION_METHOD, hello.metadata()), None
@@ -71,8 +89,8 @@ class Exchange:
                 await stream.send(own)
                 await stream.half_close()
                 answer = await stream.receive()
-        if answer and remote.pin and stream.certificate:
-            await self._take(answer, stream.certificate, remote.pin.cluster, remote)
+        if answer and stream.certificate:
+            await self._take(answer, stream.certificate, remote.pin.cluster if remote.pin else "", remote)
 
     async def answer(self, authorizer: PeerAuthorizer, stream: Stream) -> None:
         """Serve any control plane, because the one that needs this does not match its pin."""
@@ -99,6 +117,8 @@ class Exchange:
             if is_own and revoked.isdisjoint(shown.serials) and cluster in {"", proof.cluster}:
                 check = partial(proof.check_not_revoked, revoked=revoked, tls=self._tls.current())
                 self._pins.follow(pinned_as, proof, sender, check, at_link=link is not None)
+                if self.linked is not None:
+                    self.linked.follow(proof, sender, check)
         except ProofError as error:
             if (more := self._log_limit.allow(str(sender))) is not None:
                 log.warning("peer_succession_refused", cluster=pinned_as, reason=str(error), **more)

@@ -1,12 +1,13 @@
 """Keeps the proof of our own CAs up to date."""
 
 import asyncio
+import math
 from collections.abc import Callable
 
 import msgspec
 from cryptography import x509
 
-from peerd.identity.succession import OwnSuccession, extended, issuer_of, owned_by
+from peerd.identity.succession import OwnSuccession, Proof, extended, issuer_of, owned_by
 from peerd.model.clock import Clock
 from peerd.peering.renewals.stores import RETRY_SECONDS, NotStoredError, Store
 from peerd.transport.tls import TlsMaterial, TlsSource
@@ -30,6 +31,7 @@ class OwnProof:
         self._covered: TlsMaterial | None = None
         self._lock = asyncio.Lock()
         self._due = 0.0
+        self._ends: dict[str, float] = {}  # of our CAs, in Unix seconds
         self.error = ""
         self.issuer: x509.Certificate | None = None  # the proof may have a newer CA, from another replica
 
@@ -38,6 +40,11 @@ class OwnProof:
         if tls.current() is not self._covered:
             await self.refresh(tls)
         return self._own.proof if self._own.is_renewed else b""
+
+    def cas(self) -> list[str]:
+        """Return the CAs from which our workloads may have certificates."""
+        now = self._clock.time()
+        return [ca for ca, end in self._ends.items() if end > now]
 
     async def refresh(self, tls: TlsSource) -> None:
         """While the store fails, go on in memory: peers can then follow for as long as this process lives."""
@@ -57,6 +64,9 @@ class OwnProof:
             except NotStoredError as error:
                 self._own, self.error = extend(self._own), str(error)
             self._covered, self.issuer = material, issuer_of(material)
+            if self._own.proof:
+                proof = Proof(self._own.proof)
+                self._ends = {ca: term.until for ca, term in proof.terms.items()} | {proof.current: math.inf}
             self._due = self._clock.monotonic() + (RETRY_SECONDS if self.error else _READ_SECONDS)
 
 

@@ -5,6 +5,7 @@ peerd never edits a pin, because Git may own it. A record belongs to one pin, an
 A copy of a cluster has all the keys of the original, so no proof tells them apart. The link's address does.
 """
 
+import math
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 import structlog
@@ -17,7 +18,7 @@ from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.federation import RemotePeer
 from peerd.model.identity import SpiffeId
-from peerd.model.keys import IMPORTERS
+from peerd.model.keys import IMPORTERS, LINKED_FROM
 from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.linking import allow_list
@@ -35,7 +36,10 @@ Check = Callable[[Collection[str]], None]
 
 
 class Pins:
-    """The pins of links, of `importers` and of `linking-allow`. *emit* gives changes to derivation."""
+    """The pins of links, of the system Namespace and of `linking-allow`. *emit* gives changes to derivation.
+
+    It also stores the records that peerd has learned by itself (linked_clusters.py).
+    """
 
     def __init__(
         self, config: ServeConfig, store: Store, clock: Clock, emit: Callable[[Sequence[Change]], None]
@@ -54,21 +58,28 @@ class Pins:
         self._known: Records = {}  # also those that are not stored yet
         self._told: dict[KnownCluster, tuple[str, ...]] = {}
         self._ours: set[KnownCluster] | None = None  # another revision of peerd may have other pins
+        self._learned: set[KnownCluster] = set()
         self._due = 0.0
+        self._settled_until = 0.0  # wall clock; `refresh` has nothing to do before this
         self.error = ""
         self.report: Report | None = None
+        self.changed: Callable[[Collection[KnownCluster]], None] = lambda _keys: None
+        """Gets the keys of the records whose CAs have changed."""
 
     def apply(self, changes: Iterable[ObjectChange]) -> None:
         for change in changes:
             found = change.object
             if change.kind == "Namespace" and change.key.name == self._namespace:
-                listed = None if found is None else IMPORTERS.read(found.metadata)
-                self._importers = () if listed is None else listed.pins
+                meta = None if found is None else found.metadata
+                listed = IMPORTERS.read(meta)
+                self._importers = (*(() if listed is None else listed.pins), *(LINKED_FROM.read(meta) or ()))
+                self._settled_until = 0.0
             elif change.kind == "ConfigMap" and change.key == ObjectKey(self._namespace, ISSUERS_CONFIG_MAP):
                 self.take(found.data.get(KEY, "").encode() if isinstance(found, ConfigMap) else b"")
 
     def configure(self, links: Iterable[tuple[str, RemotePeer | None]]) -> None:
         for name, remote in links:
+            self._settled_until = 0.0
             if remote is None or remote.pin is None:
                 self._links.pop(name, None)
             else:
@@ -77,7 +88,25 @@ class Pins:
     def take(self, stored: bytes) -> None:
         self._stored = read_records(stored)
         self._known = merge_records(self._known, self._stored)
-        self._tell()
+        self._settled_until = 0.0
+        self._tell(self._known)
+
+    def record(self, key: KnownCluster) -> Followed | None:
+        return self._known.get(key)
+
+    def put(self, key: KnownCluster, record: Followed) -> None:
+        self._known[key], self._settled_until = record, 0.0
+        self._tell((key,))
+
+    def keep(self, key: KnownCluster) -> None:
+        """Store the record of *key*, although no operator has written such a pin."""
+        self._learned.add(key)
+
+    def drop(self, key: KnownCluster) -> None:
+        self._learned.discard(key)
+        self._settled_until = 0.0
+        if self._ours is not None:
+            self._ours.add(key)
 
     def written(self) -> set[KnownCluster]:
         return {*self._allowed, *self._importers, *(pin for pin, _ in self._links.values())}
@@ -93,41 +122,66 @@ class Pins:
         links = [(pin, identity) for pin, identity in self._links.values() if pin.cluster == cluster]
         control_planes = {identity for _, identity in links} or {sender}
         is_confirmed = at_link or any(self.accepted(pin)[0] == proof.current for pin, _ in links)
-        now = self._clock.time()
-
-        def followed(pin: KnownCluster, known: Followed) -> Followed:
-            if proof.current == known.current or proof.body.made <= known.made:
-                return known
-            # Only the current CA can name a successor, so a former one is useless to a thief.
-            former = proof.former_since(known.current, control_planes)
-            cas = [*former, proof.current]
-            if not is_confirmed and (ended := set(cas).intersection(known.ended)):
-                raise ProofError(f"our operator has replaced the CA {min(ended)} with a new pin")
-            # The old CA is often revoked soon after a renewal. What it had proved by then stays proved.
-            if not (is_confirmed and all(known.unconfirmed.get(ca, 0) > now for ca in cas[1:])):
-                check(cas)
-            if not is_confirmed and (links or proof.terms[known.current].inherited):
-                if proof.current not in known.accepted(now):
-                    log.info("peer_ca_unconfirmed", cluster=cluster, pinned=pin.issuer, issuer=proof.current)
-                return known.offered(proof.current, former, now)
-            log.info("peer_ca_renewed", cluster=cluster, pinned=pin.issuer, issuer=proof.current)
-            return known.moved(proof.current, former, proof.body.made, now)
-
         pins, faults = sorted(pin for pin in self.written() if pin.cluster == cluster), []
         for pin in pins:
-            before = self._known.get(pin) or Followed(pin.issuer)
             try:
-                if (after := followed(pin, before)) != before:
-                    self._known[pin] = after
-                    self._tell()
+                self._move(pin, proof, control_planes, check, is_confirmed=is_confirmed, has_link=bool(links))
             except ProofError as error:
                 faults.append(str(error))
         if faults and len(faults) == len(pins):
             raise ProofError(min(faults))
 
+    def follow_one(
+        self, key: KnownCluster, proof: Proof, sender: SpiffeId, check: Check, *, has_link: bool
+    ) -> None:
+        """Like `follow` for a peer that has dialled us, but for one record whose CA is in *proof*."""
+        self._move(key, proof, {sender}, check, is_confirmed=False, has_link=has_link)
+        known, now = self._known.get(key), self._clock.time()
+        lasting = [ca for ca, term in proof.terms.items() if term.until > now]
+        if not key.issuer and known is not None and known.current == proof.current and lasting:
+            # The CA may have been renewed shortly before we learned it, and no operator has ruled that out.
+            former = proof.former_since(lasting[0], {sender})
+            check(former)
+            if (after := known.with_unconfirmed(former)) != known:
+                self.put(key, after)
+
+    def _move(
+        self,
+        pin: KnownCluster,
+        proof: Proof,
+        control_planes: Collection[SpiffeId],
+        check: Check,
+        *,
+        is_confirmed: bool,
+        has_link: bool,
+    ) -> None:
+        known, now = self._known.get(pin) or Followed(pin.issuer), self._clock.time()
+        if proof.current == known.current or proof.body.made <= known.made:
+            return
+        # Only the current CA can name a successor, so a former one is useless to a thief.
+        former = proof.former_since(known.current, control_planes)
+        cas = [*former, proof.current]
+        if not is_confirmed and (ended := set(cas).intersection(known.ended)):
+            raise ProofError(f"our operator has replaced the CA {min(ended)} with a new pin")
+        # The old CA is often revoked soon after a renewal. What it had proved by then stays proved.
+        if not (is_confirmed and all(known.unconfirmed.get(ca, 0) > now for ca in cas[1:])):
+            check(cas)
+        if not is_confirmed and (has_link or proof.terms[known.current].inherited):
+            if proof.current not in known.accepted(now):
+                log.info("peer_ca_unconfirmed", cluster=pin.cluster, pinned=pin.issuer, issuer=proof.current)
+            after = known.offered(proof.current, former, now)
+        else:
+            log.info("peer_ca_renewed", cluster=pin.cluster, pinned=pin.issuer, issuer=proof.current)
+            after = known.moved(proof.current, former, proof.body.made, now)
+        if after != known:
+            self.put(pin, after)
+
     async def refresh(self) -> None:
         """Retire former CAs, and store the records. Call this regularly, once all links are known."""
-        written = self.written() if self._known else set()
+        now = self._clock.time()
+        if now < self._settled_until:
+            return
+        written = self.written() | self._learned if self._known else set()
         wanted = {pin: record for pin, record in self._known.items() if pin in written}
         gone = {pin for pin in self._stored.keys() - written if self._ours is None or pin in self._ours}
         self._ours = wanted.keys() | gone
@@ -136,21 +190,30 @@ class Pins:
             return merge_records({pin: record for pin, record in stored.items() if pin not in gone}, wanted)
 
         self._known = changed(self._stored)
-        self._tell()
+        self._settled_until = min((each.next_end(now) for each in self._known.values()), default=math.inf)
+        self._tell(self._told.keys() | self._known.keys())
         if self._known == self._stored:
             self.error = ""
-        elif self._clock.monotonic() >= self._due:
+            return
+        self._settled_until = 0.0
+        if self._clock.monotonic() >= self._due:
             try:
                 self.take(await self.store.update(lambda old: write_records(changed(read_records(old)))))
             except NotStoredError as error:
                 self.error, self._due = str(error), self._clock.monotonic() + RETRY_SECONDS
 
-    def _tell(self) -> None:
-        now, before = self._clock.time(), self._told
-        told = self._told = {pin: record.accepted(now) for pin, record in self._known.items()}
-        if news := [pin for pin in before | told if before.get(pin) != told.get(pin)]:
-            self._emit([RenewalChange(pin, told.get(pin)) for pin in news])
+    def _tell(self, pins: Iterable[KnownCluster]) -> None:
+        now = self._clock.time()
+        accepted = ((pin, self._known[pin].accepted(now) if pin in self._known else None) for pin in pins)
+        news = dict(sorted((pin, cas) for pin, cas in accepted if cas != self._told.get(pin)))
+        if not news:
+            return
+        before = {pin: self._told.pop(pin, (pin.issuer,)) for pin in news}
+        self._told |= {pin: cas for pin, cas in news.items() if cas is not None}
+        if pinned := [pin for pin in news if pin.issuer]:
+            self._emit([RenewalChange(pin, news[pin]) for pin in pinned])
             if self.report is not None:
-                for pin in sorted(self.written().intersection(news)):
+                for pin in sorted(self.written().intersection(pinned)):
                     links = [ObjectKey.parse(name) for name, (its, _) in self._links.items() if its == pin]
-                    self.report(pin, links, before.get(pin, (pin.issuer,)), self.accepted(pin))
+                    self.report(pin, links, before[pin], self.accepted(pin))
+        self.changed(news)

@@ -1,5 +1,6 @@
 """What has become of each pinned CA, in the form that replicas and commands share."""
 
+import math
 from collections.abc import Mapping
 
 import msgspec
@@ -17,7 +18,7 @@ class Followed(Record, frozen=True):
 
     current: str
     former: dict[str, int] = {}  # until when each counts, in Unix seconds
-    made: int = 0  # of the proof
+    made: int = 0  # of the proof; for a link without a pin, how often its address has shown another CA
     unconfirmed: dict[str, int] = {}  # like `former`: successors that may belong to a copy of the cluster
     resets: int = 0  # how often the operator has pinned this CA again
     ended: tuple[str, ...] = ()  # the CAs that counted until then
@@ -30,13 +31,23 @@ class Followed(Record, frozen=True):
         ends = {ca: until for ca, until in {**self.former, **former}.items() if until > now and ca != current}
         return Followed(current, _latest(ends), made, resets=self.resets)
 
+    def answered(self, issuer: str, now: float) -> "Followed":
+        """Take the CA at the address of a link without a pin. One that never answered there ends at once."""
+        former = {self.current: int(now) + UNCONFIRMED_SECONDS} if self.made else {}
+        return self.moved(issuer, former, self.made + 1, now).with_unconfirmed(self.unconfirmed)
+
+    def next_end(self, now: float) -> float:
+        """Return when `accepted` changes next."""
+        ends = (*self.former.values(), *self.unconfirmed.values())
+        return min((until for until in ends if until > now), default=math.inf)
+
     def offered(self, successor: str, former: Mapping[str, int], now: float) -> "Followed":
         """Accept *successor* and the CAs before it for a while, next to the current one."""
         end = int(now) + UNCONFIRMED_SECONDS
         if self.unconfirmed.get(successor, 0) > end - _EXTENSION_SECONDS:
             return self
         between = {ca: min(until, end) for ca, until in former.items() if ca != self.current}
-        return self._with_unconfirmed(between | {successor: end})
+        return self.with_unconfirmed(between | {successor: end})
 
     def pinned_again(self, issuer: str) -> "Followed":
         others = dict.fromkeys((*self.ended, *self.former, *self.unconfirmed, self.current))
@@ -47,10 +58,10 @@ class Followed(Record, frozen=True):
         """Return the newer record. What the operator has done counts more than any proof."""
         ours, theirs = (self.resets, self.made), (other.resets, other.made)
         if ours == theirs:
-            return self._with_unconfirmed(other.unconfirmed)
+            return self.with_unconfirmed(other.unconfirmed)
         return self if ours > theirs else other
 
-    def _with_unconfirmed(self, more: Mapping[str, int]) -> "Followed":
+    def with_unconfirmed(self, more: Mapping[str, int]) -> "Followed":
         later = {ca: until for ca, until in more.items() if until > self.unconfirmed.get(ca, 0)}
         return msgspec.structs.replace(self, unconfirmed=_latest(self.unconfirmed | later)) if later else self
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from peerd.model.keys import IMPORTERS
+from peerd.model.keys import IMPORTERS, LINKED_FROM
 from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side
 from peerd.operate.one_way import plan_one_way
@@ -26,7 +26,8 @@ class Api:
         return self.tree
 
     async def merge(self, _resource, _namespace, _name, patch, **_):
-        self.importers = patch["metadata"]["annotations"][IMPORTERS.name]
+        written = patch["metadata"]["annotations"]
+        self.importers = written.get(IMPORTERS.name) or f"linked from {written[LINKED_FROM.name]}"
 
 
 def side(name, importers=None, *, labels=None, is_old=False):
@@ -34,6 +35,7 @@ def side(name, importers=None, *, labels=None, is_old=False):
         cluster=name,
         system_namespace="istio-system",
         importers=None if is_old else ("*",),
+        linked_from=(),
         certificates=SimpleNamespace(chain=[SimpleNamespace(key_sha256=key_of(name))]),
     )
     return Side(SimpleNamespace(context=name, client=Api(importers, labels)), overview, ())
@@ -65,7 +67,7 @@ def _south_and_west_are_connected(monkeypatch):
     [
         (("south, west", "none"), ("south", EAST)),
         ((f"*,{SOUTH}", f"north,east={'0' * 64}"), (SOUTH, f"north,{EAST}")),
-        (("west", None), ("none", f"*,{EAST}")),
+        (("west", None), ("none", f"linked from {EAST}")),
     ],
 )
 async def test_other_entries_stay(before, after):
@@ -81,13 +83,13 @@ async def test_other_entries_stay(before, after):
         (side("east", "west", is_old=True), side("west"), "too old"),
         (
             side("east", "west"),
-            side("west", labels={"argocd.argoproj.io/instance": "mesh"}),
+            side("west", "none", labels={"argocd.argoproj.io/instance": "mesh"}),
             "belongs to Argo",
         ),
     ],
 )
 async def test_nothing_is_written_unless_both_lists_can_be(east, west, reason):
-    before = east.cluster.client.importers
+    before = east.cluster.client.importers, west.cluster.client.importers
     with pytest.raises(NotDoneError, match=reason):
         await make_one_way(east, west)
-    assert (east.cluster.client.importers, west.cluster.client.importers) == (before, None)
+    assert (east.cluster.client.importers, west.cluster.client.importers) == before
