@@ -24,8 +24,8 @@ GENERATED_PREFIX = "autogen"
 LINK_PREFIX = "istio-remote-peer-"
 """The name prefix of links, whether peerd generates them or `peerd multicluster link` creates them."""
 
-GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport", "Service", "Gateway")
-"""The kinds that derivation generates. Services of earlier versions are only deleted."""
+GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport", "Gateway")
+"""The kinds that derivation generates."""
 
 SECOND_PREFIX = f"{GENERATED_PREFIX}peers."
 """The name prefix of a SecondServiceEntry."""
@@ -73,9 +73,9 @@ def is_generated(metadata: Mapping[str, Any]) -> bool:
 def is_derived(kind: str, metadata: Mapping[str, Any]) -> bool:
     """Return whether an object is a result of derivation, and so no input.
 
-    Links and the Services of gateways are generated too, but derivation reads them.
+    Links are generated too, but derivation reads them.
     """
-    if kind in {"Service", "Gateway"} and not metadata["name"].startswith(DETOUR_PREFIX):
+    if kind == "Gateway" and not metadata["name"].startswith(DETOUR_PREFIX):
         return False
     return kind in GENERATED_KINDS and is_generated(metadata)
 

@@ -8,7 +8,7 @@ import msgspec
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.generated_names import LOCAL
 from peerd.kube.objects import Ref
-from peerd.kube.resources import GATEWAY, SERVICE, SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
+from peerd.kube.resources import GATEWAY, SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
 from peerd.model.address import AppProtocol
 from peerd.model.changes import WrittenWeightChange
 from peerd.model.federation import FederatedPort, Takeover
@@ -40,7 +40,7 @@ from peerd.model.keys import (
 )
 from peerd.publish.conditions import conditions_tree, true
 
-RESOURCES = {each.kind: each for each in (SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT, SERVICE, GATEWAY)}
+RESOURCES = {each.kind: each for each in (SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT, GATEWAY)}
 
 _BY_RULE, _BY_LABEL = "rule", "label"  # values of ENTRY_TAKEOVER
 

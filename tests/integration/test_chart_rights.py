@@ -13,7 +13,7 @@ from tests.support.waiting import eventually_equal
 
 OURS, REMOTE = {"peerd.io/generated": "true"}, {"istio/multiCluster": "true"}
 WEB, ISTIOD = service("web"), service("istiod", namespace=SYSTEM)
-OLD_DETOUR = service("autogen-web", labels=OURS)
+GENERATED = service("autogen-web", labels=OURS)
 EAST_WEST = "istio-eastwest"
 EXPOSED = service("gateway", namespace=EAST_WEST, labels=OURS)
 EXPOSED["spec"]["selector"] = {"gateway.networking.k8s.io/gateway-name": "gateway"}
@@ -48,7 +48,7 @@ DEFAULTS = {"gateway.istio.io/defaults-for-class": "istio-waypoint"}
 MIRRORS = own("Secret", "peerd-mirrors", labels=LABELS, annotations={TAKEN: "{}"})
 INGRESS = own("Gateway", "ingress", spec=LINK["spec"] | {"gatewayClassName": "istio"})
 EXISTING = (
-    *(namespace(EAST_WEST), EXPOSED, WEB, OLD_DETOUR, ISTIOD, CA, INGRESS),
+    *(namespace(EAST_WEST), EXPOSED, WEB, GENERATED, ISTIOD, CA, INGRESS),
     *map(lease, ("peerd", "peerd-blue", "istio-gateway-deployment-default")),
     own("Secret", "peerd-succession"),
     own("ConfigMap", "peerd-issuers", labels={"backup": "daily"}, annotations={"owner": "platform"}),
@@ -77,14 +77,14 @@ ATTEMPTS = {
     "let istiod run a Pod": ("PATCH", own("Gateway", "new", spec=INGRESS["spec"]), ""),
     "delete an ingress": ("DELETE", INGRESS, ""),
     "write a detour": ("PATCH", DETOUR, ""),
-    "delete an old detour": ("DELETE", OLD_DETOUR, ""),
+    "delete a generated Service": ("DELETE", GENERATED, ""),
     "write a condition": ("PATCH", web_with(status={"conditions": [CONDITION]}), "status"),
     "expose a gateway": ("PATCH", EXPOSED, ""),
     "delete that gateway": ("DELETE", EXPOSED, ""),
     "write a link": ("PATCH", LINK, ""),
     "delete istiod": ("DELETE", ISTIOD, ""),
     "delete a Service": ("DELETE", WEB, ""),
-    "write a Service": ("PATCH", OLD_DETOUR, ""),
+    "write a Service": ("PATCH", GENERATED, ""),
     "write another class": ("PATCH", DETOUR | {"spec": LINK["spec"]}, ""),
     "label a Service": ("PATCH", web_with(labels={"istio.io/use-waypoint": "none"}), "status"),
     "read the CA": ("GET", CA, ""),
@@ -102,7 +102,7 @@ ATTEMPTS = {
     ),
 }
 ALWAYS = {"write a condition", "write a snapshot", "write beside a user's label", "create a Lease of peerd"}
-ADDON = {"write its Secret", "write a detour", "delete an old detour"}
+ADDON = {"write its Secret", "write a detour"}
 AS_CA = {"read the CA", "create a CA", "write the roots"}
 
 

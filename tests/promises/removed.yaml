@@ -14,4 +14,5 @@ The modes split, beside and both are gone:
 The label istio.io/global=false now keeps a Service local:
   problems: [SharedDespiteLabel]
 
-Only releases before 0.12.0 needed them: {}
+Only releases before 0.12.0 needed them:
+  problems: [RoutesNotCompared]

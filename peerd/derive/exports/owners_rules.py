@@ -3,9 +3,8 @@
 A waypoint whose routes only share out or deliver requests otherwise passes while its cluster has ready Pods.
 Without Pods, it can enter ours with no risk of a loop. So in a fail-over, our canary gets its share.
 
-There are two exceptions for other differences, and both are reported. Our policies may refuse the other
-waypoint as a caller, so that each new route would stop all its requests. And an older peerd does not say
-which routes it has, so an upgrade would make equal ones run twice.
+There is one exception for other differences, and it is reported. Our policies may refuse the other waypoint
+as a caller, so that each new route would stop all its requests.
 """
 
 from collections import defaultdict
@@ -85,9 +84,7 @@ class OwnersRules:
             return chooses or rules.are_all_in(told) or self._may_refuse_waypoint()
         if in_window:
             return True
-        if told.spreads and not told.traffic_digests and not any(each.is_sticky for each in missed):
-            kind = WaypointProblem.RoutesNotCompared
-        elif self._may_refuse_waypoint():
+        if self._may_refuse_waypoint():
             kind = WaypointProblem.RoutesSkipped
         else:
             kind = WaypointProblem.WaypointNotPassed

@@ -244,10 +244,6 @@ class WaypointProblem(Area):
         " straight to the backends here",
         "apply the same rules there, or refuse requests with an AuthorizationPolicy",
     )
-    RoutesNotCompared = Warn[str, str](
-        "requests from {clusters} may skip {objects}: an older peerd does not say which routes it has",
-        "upgrade peerd there",
-    )
     AuthorizerAskedAgain = Warn[str, str](
         "requests from {clusters} pass a waypoint there and ours, because {policies} must ask our own"
         " authorizer or JWKS server. They come only while that cluster has no ready Pod",

@@ -151,8 +151,7 @@ def test_a_new_route_does_not_lead_requests_into_policies_that_would_refuse_them
     assert gateway(west) == "enters"
 
 
-@pytest.mark.provokes("RoutesNotCompared")
-def test_an_older_peer_keeps_its_grant_unless_we_hash():
+def test_a_peer_that_does_not_tell_its_routes_cannot_skip_ours():
     east, west = linked([canary(10)], [canary(10)])
     for older, newer in ((east, west), (west, east)):
         export = older.exports["shop/reviews"]
@@ -160,9 +159,6 @@ def test_an_older_peer_keeps_its_grant_unless_we_hash():
             export, protection=replace(export.protection, traffic_digests=(), outline=None)
         )
         learn(newer, older)
-    assert (calls_peer(east), gateway(west)) == (True, "passes")
-    assert "RoutesNotCompared" in west.codes(SERVICE)
-    write(west, STICKY)
     assert gateway(west) == "enters"
 
 

@@ -144,11 +144,10 @@ async def test_copies_of_generated_objects_and_generated_services_are_ordinary_o
     labels = {GENERATED_LABEL: GENERATED_VALUE}
     server.put(kinds.service_entry("copy", "b.mesh.internal", **labels), manager="kubectl")
     server.put(kinds.service("eastwest", "istio-system", **labels), manager=FIELD_MANAGER)
-    server.put(kinds.service("autogen-detour", "shop", **labels), manager=FIELD_MANAGER)
     async with running(server) as sink:
         assert sink.names("ServiceEntry") == {"copy"}
         assert sink.names("Service") == {"eastwest"}
-        assert [tree["metadata"]["name"] for tree in sink.owned.values()] == ["autogen-detour"]
+        assert sink.owned == {}
 
 
 @virtual

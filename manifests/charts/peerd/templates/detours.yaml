@@ -1,7 +1,5 @@
 {{- if eq .Values.mode "addon" }}
 {{- /* A global name reaches other networks by a detour: a Gateway in its namespace, whose Service is in the mirrors. */}}
-{{- /* Other roles let peerd write these kinds in its own namespaces. */}}
-{{- $ownKinds := list (ternary "Service" "" .Values.gateways.create) (ternary "Gateway" "" (hasKey .Values.settings "linking")) }}
 {{- $name := printf "%s-%s-detours" (include "peerd.name" .) .Release.Namespace }}
 {{- $metadata := dict "name" $name "labels" (include "peerd.labels" . | fromYaml) | toYaml }}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -9,10 +7,6 @@ kind: ClusterRole
 metadata:
   {{- $metadata | nindent 2 }}
 rules:
-  # Earlier releases wrote a Service for each detour.
-  - apiGroups: [""]
-    resources: [services]
-    verbs: [get, delete]
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways]
     verbs: [get, create, patch, delete]
@@ -30,7 +24,7 @@ subjects:
     name: peerd
     namespace: {{ .Release.Namespace }}
 ---
-# A role cannot be limited to a prefix of names. This policy keeps peerd from all other Services and Gateways.
+# A role cannot be limited to a prefix of names. This policy keeps peerd from all other Gateways.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -38,23 +32,18 @@ metadata:
 spec:
   matchConstraints:
     resourceRules:
-      - apiGroups: ["", gateway.networking.k8s.io]
+      - apiGroups: [gateway.networking.k8s.io]
         apiVersions: ["*"]
-        resources: [services, gateways]
+        resources: [gateways]
         operations: [CREATE, UPDATE, DELETE]
   matchConditions:
     - name: by-peerd
       expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:peerd"
+    {{- if hasKey .Values.settings "linking" }}
+    # Another role lets peerd write links in its own namespaces.
     - name: not-by-another-role
       expression: >-
-        !(request.kind.kind in {{ toJson $ownKinds }} &&
-        request.namespace in {{ prepend .Values.gateways.namespaces .Release.Namespace | toJson }})
-    {{- if .Values.gateways.create }}
-    # In a trusted namespace, only the Role from `peerd multicluster expose` lets peerd create Services.
-    - name: not-for-an-exposed-gateway
-      expression: >-
-        !(request.kind.kind == "Service" && request.namespace in {{ toJson (.Values.gateways.trustedNamespaces | default list) }} &&
-        authorizer.group("").resource("services").namespace(request.namespace).check("create").allowed())
+        !(request.namespace in {{ prepend .Values.gateways.namespaces .Release.Namespace | toJson }})
     {{- end }}
   validations:
     - message: peerd may write only its own detours in this namespace
