@@ -182,12 +182,6 @@ spec:
     expression: variables.pod.containers + variables.pod.?initContainers.orValue([])
   - name: contexts
     expression: variables.containers.map(each, each.?securityContext.orValue({}))
-  - name: revisions
-    expression: variables.containers[variables.containers.size() - 1].?args.orValue([]).filter(word, word.startsWith("--xds="))
-      .map(word, word.split(".")[0].replace("--xds=istiod", "").replace("--xds=peerd", ""))
-  - name: isOfOtherRevision
-    expression: variables.revisions.size() == 1 && "peerd" + variables.revisions[0] != "peerd" && authorizer.group("").resource("secrets").namespace("istio-system")
-      .name("peerd-succession" + variables.revisions[0]).check("patch").allowed()
   - name: otherImages
     expression: 'variables.containers.filter(each, each.image != (each.name == "envoy" ? variables.envoyImage :
       variables.image))'
@@ -209,7 +203,7 @@ spec:
     messageExpression: '"a gateway runs only " + variables.image + " and " + variables.envoyImage + ", not " + variables.otherImages[0].image
       + "; set the values image and settings.envoy-image of the chart peerd to the names that are to run"'
     reason: Forbidden
-    expression: variables.otherImages.size() == 0 || variables.isOfOtherRevision
+    expression: variables.otherImages.size() == 0
   - message: a gateway runs only Envoy and `peerd gateway`, with their usual arguments
     reason: Forbidden
     expression: 'variables.containers.all(each, each.name == "envoy" ? each.?command.orValue([]) == ["envoy"] &&
@@ -227,11 +221,12 @@ spec:
       && each.?ports.orValue([]).all(port, !has(port.hostPort)) && each.?lifecycle.orValue({}).all(hook, hook ==
       "preStop" && has(each.lifecycle.preStop.sleep)) && (!has(each.readinessProbe) || (has(each.readinessProbe.httpGet)
       && !has(each.readinessProbe.httpGet.host))))
-  - message: a gateway's variables come from no Secret or ConfigMap, and load no other code; remove them from its
-      Deployment
+  - message: a gateway's variables come from no Secret or ConfigMap, and change neither its code nor its options;
+      remove them from its Deployment
     reason: Forbidden
     expression: variables.containers.all(each, each.?env.orValue([]).all(variable, variable.?valueFrom.orValue({}).all(source,
-      source in ["fieldRef", "resourceFieldRef"]) && !variable.name.matches("^(LD_|PYTHON|OPENSSL_|GCONV_|PATH$|HOME$|PEERD_GATEWAY_ENVOY)|=")))
+      source in ["fieldRef", "resourceFieldRef"]) && (variable.name in ["PEERD_GATEWAY_MEMORY_BYTES", "PEERD_GATEWAY_TRUST_JSON",
+      "PEERD_GATEWAY_TRUSTED_DOMAINS"] || !variable.name.matches("^(PEERD_|LD_|PYTHON|OPENSSL_|GCONV_|PATH$|HOME$)"))))
   - message: a gateway mounts only an emptyDir, its token for istio-ca and the ConfigMap istio-ca-root-cert; remove
       other volumes from its Deployment
     reason: Forbidden
@@ -296,8 +291,10 @@ spec:
       - poddisruptionbudgets
       - horizontalpodautoscalers
       - serviceentries
+      - serviceentries/status
       - workloadentries
       - serviceimports
+      - serviceimports/status
       operations:
       - CREATE
       - UPDATE

@@ -108,6 +108,7 @@ OF_CONTAINERS = {
     "another control plane": {"args": ["gateway", "--xds=192.0.2.1:15016"]},
     "a variable from a Secret": {"env": [{"name": "A", "valueFrom": {"secretKeyRef": CA_KEY}}]},
     "all of a Secret": {"envFrom": [{"secretRef": {"name": "cacerts"}}]},
+    "an option in a variable": {"env": [{"name": "PEERD_GATEWAY_ENVOY", "value": "/bin/sh"}]},
     "a library to load": {"env": [{"name": "LD_PRELOAD", "value": "/var/run/secrets/istio/a"}]},
     "a volume over its code": {"volumeMounts": [{"name": "roots", "mountPath": "/opt/peerd"}]},
     "a hook at its start": {"lifecycle": {"postStart": SHELL}},
@@ -154,9 +155,6 @@ PODS = {
     "the labels of peerd": labelled(
         {"app.kubernetes.io/name": "peerd", "app.kubernetes.io/instance": "peerd"}
     ),
-    "the image of a revision that is not there": gateway(image="mine", host=f"peerd-x.{SYSTEM}.svc")[
-        "Deployment"
-    ],
     "another Pod": kube_object("Deployment", "mine", SYSTEM, labels=OURS, spec=RUNS),
 }
 REFUSED = {
@@ -242,6 +240,12 @@ def install(token, **values):
     eventually_equal(lambda: "own-objects" in token.delete(OTHERS[0]), True)
 
 
+def remove_policies(token):
+    for kind in ("validatingadmissionpolicybindings", "validatingadmissionpolicies"):
+        token.admin.request("DELETE", f"/apis/admissionregistration.k8s.io/v1/{kind}")
+    eventually_equal(lambda: token.apply(labelled({"app": "grafana"})), "")
+
+
 def test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects(token):
     everything = parameters.read({key: msgspec.json.encode(tree).decode() for key, tree in NEEDED.items()})
     stored = gateway("stored")
@@ -272,6 +276,8 @@ def test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects(token)
             marks = {"labels": OURS, "managedFields": [claim | {"apiVersion": tree["apiVersion"]}]}
             assert token.merge(tree, {"metadata": marks}).startswith("403"), tree
             assert token.delete(tree).startswith("403"), tree
+        for kind in ("ServiceEntry", "ServiceImport"):
+            assert token.merge(entry(kind, "db"), {"status": {}}, "status").startswith("403"), kind
         for subresource in ("scale", "status"):
             assert NO_ROLE in token.merge(OTHERS[0], {"spec": {"replicas": 0}}, subresource)
         request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
@@ -288,13 +294,7 @@ def test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects(token)
         assert "own-objects" in token.delete(OTHERS[1])
 
         # The API server must also follow policies that come back, as after `leave` and `join`.
-        for kind in ("ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy"):
-            path = token.admin.path(
-                {"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {}},
-                collection=True,
-            )
-            token.admin.request("DELETE", path)
-        eventually_equal(lambda: token.apply(labelled({"app": "grafana"})), "")
+        remove_policies(token)
     install(token)
     token.admin.apply(kube_object("ServiceAccount", "later", SYSTEM))
     eventually_equal(lambda: "gateway-accounts" in token.apply(pod(serviceAccountName="later")), True)
@@ -323,11 +323,14 @@ def test_the_policies_admit_what_operators_have_chosen_or_changed(token):
     proxy = {"name": "companion", "env": [{"name": "HTTPS_PROXY", "value": "http://proxy"}]}
     token.admin.patch(gateway()["Deployment"], {"spec": pod(containers=[proxy])["spec"]})
     assert token.refusals(ours) == []
+    grant(token.api_server, mode="standalone")
+    eventually_equal(lambda: token.merge(ours[-1], {"status": {}}, "status"), "")
 
-    # Each revision runs its own images.
-    blue = gateway("blue", image="peerd:blue", envoy_image="envoy:blue", host=f"peerd-blue.{SYSTEM}.svc")
-    grant(token.api_server, revision="blue", image={"tag": "blue"}, settings={"envoy-image": "envoy:blue"})
-    grant(token.api_server)
-    other = gateway("blue", image="mine", host=f"peerd-blue.{SYSTEM}.svc")["Deployment"]
-    eventually_equal(lambda: "peerd-blue-istio-system-gateway-pods" in token.apply(other), True)
-    eventually_equal(lambda: token.refusals([*blue.values(), *ours]), [])
+    # The images follow the chart's values, and `any` lifts all rules but that for the objects of others.
+    grant(token.api_server, image={"tag": "1"}, settings={"envoy-image": "envoy:1"})
+    eventually_equal(lambda: token.refusals(gateway(image="peerd:1", envoy_image="envoy:1").values()), [])
+    assert "runs only peerd:1 and envoy:1" in token.apply(gateway()["Deployment"])
+    remove_policies(token)
+    grant(token.api_server, settings={"gateway-parameters": "any"})
+    eventually_equal(lambda: "own-objects" in token.delete(OTHERS[0]), True)
+    assert token.apply(PODS["hostPID"]) == ""

@@ -12,8 +12,10 @@
           - poddisruptionbudgets
           - horizontalpodautoscalers
           - serviceentries
+          - serviceentries/status
           - workloadentries
           - serviceimports
+          - serviceimports/status
         operations: [CREATE, UPDATE, DELETE]
   variables:
     - name: isEntry
