@@ -22,11 +22,20 @@ from bench._peerd import cpu_seconds, free_ports, make_cas, wait_ready
 from bench._peers import PORT, address
 from bench._processes import Helper
 from bench.figures import Figures, quantile
-from bench.peering import GATEWAY, HEAD, SERVICES, Latencies, resident, serve
+from bench.peering import GATEWAY, SERVICES, Latencies, resident, serve
 from peerd.limits import PEER_RESOURCES, PEER_WORKLOADS
 
 UNLINKED = "unlinked"
 LARGE = PEER_RESOURCES.value + PEER_WORKLOADS.value
+# The peers that dial have no link, and would be refused before they could do harm.
+ADMITS_ALL = """\
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: istio-system
+  labels: {topology.istio.io/network: bench}
+  annotations: {peering.peerd.io/importers: "*"}
+"""
 DIALLING = ("never-acks", "flaps")
 KINDS = (*(kind for kind in DIALLED if kind != UNLINKED), *DIALLING, UNLINKED)
 RATE = 100
@@ -66,7 +75,7 @@ class Bench:
     async def run(self, kinds: tuple[str, ...]) -> None:
         certs = str(self._root / "certs")
         self._healthy.ask("serve", root=certs, peers=1, names=SERVICES, distinct=True)
-        manifests = HEAD + GATEWAY % (0, 0, 0, address(0), PORT)
+        manifests = ADMITS_ALL + GATEWAY % (0, 0, 0, address(0), PORT)
         ports = (self._xds, self._peer, self._http, self._plain)
         self._process = serve(self._root, manifests, "hostile", ports)
         try:

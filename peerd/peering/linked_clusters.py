@@ -90,7 +90,7 @@ class LinkedClusters:
                     self._count(pin)
                 if listed is not None or (importers is not None and not self._admits_all):
                     self._close()
-                self.settle()
+                self._settle(self._callers)
 
     def configure(self, links: Collection[tuple[str, RemotePeer | None]]) -> None:
         """Add, edit or delete (None) links."""
@@ -108,11 +108,12 @@ class LinkedClusters:
             link = self._links.get(key)
             self._grant(key, link.cluster if link else "", link.issuers if link and not link.pending else ())
         if links:
-            self.settle()
+            self._settle(self._callers)
 
     def set_own(self, cas: Iterable[str]) -> None:
+        """Call this regularly, because it also ends the wait for links that do not answer."""
         self._grant(None, self._config.cluster_id, cas)
-        self.settle()
+        self._settle()
 
     def start(self, stored_issuer: Callable[[RemotePeer], str]) -> None:
         """*stored_issuer* returns the CA that a link's stored imports came from, if there are any."""
@@ -120,7 +121,7 @@ class LinkedClusters:
             if self._lacks_ca(remote) and (issuer := stored_issuer(remote)):
                 self.answered(remote, issuer)
         self._is_started = True
-        self.settle()
+        self._settle()
 
     def answered(self, remote: RemotePeer, issuer: str) -> bool:
         """Note the CA that answers at the address of a link. Return whether a link without a pin got it."""
@@ -177,9 +178,9 @@ class LinkedClusters:
 
     # -- rights ------------------------------------------------------------------------------------------
 
-    def settle(self) -> None:
-        """Draw the conclusions of all changes. Also call this regularly."""
-        for caller in sorted(filter(self._is_replaced, self._callers)):
+    def _settle(self, callers: Iterable[KnownCluster] = ()) -> None:
+        """Draw the conclusions of a change. It may have replaced these remembered *callers*."""
+        for caller in sorted(filter(self._is_replaced, callers)):
             self._forget(caller)
         if self._is_open and self._is_started and self._links:
             now = self._clock.monotonic()
@@ -198,7 +199,7 @@ class LinkedClusters:
             self._pins.keep(_CLOSED)
             self._pins.put(_CLOSED, Followed(""))
 
-    def _records_changed(self, keys: Iterable[KnownCluster]) -> None:
+    def _records_changed(self, keys: Collection[KnownCluster]) -> None:
         """Follow the records, which also come from other replicas and from before a restart."""
         for key in keys:
             if self._pins.record(key) is not None:
@@ -208,7 +209,7 @@ class LinkedClusters:
                     self._callers.add(key)
                     self._pins.keep(key)
             self._count(key)
-        self.settle()
+        self._settle(keys if self._callers.issuperset(keys) else self._callers)
 
     def _use(self, remote: RemotePeer, step: int) -> None:
         """Count a link that comes (1) or goes (-1)."""

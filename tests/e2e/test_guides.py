@@ -126,6 +126,8 @@ def _restrict_and_unlink(reader):
     reader.sees("Problem=.*cannot enforce peering.peerd.io/export-to", in_west(STATUS))
     assert "policy-gaps" not in reader.shell.run(in_west(STATUS)), "peerd finds no mistake in it"
     reader.follow("docs/platform/link.md", "Unlink clusters")
-    assert "importers * -> none" in reader.follow("docs/optional/restricted-exports.md", "One-way links")
+    assert "importers linked clusters -> none" in reader.follow(
+        "docs/optional/restricted-exports.md", "One-way links"
+    )
     reader.follow("docs/optional/local-hop.md", "Turn it on")
     reader.sees("15007", "kubectl --context east get deployment istio-eastwest -n istio-system -o yaml")

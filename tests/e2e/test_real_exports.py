@@ -6,7 +6,7 @@ from functools import partial
 from pathlib import Path
 
 from peerd.identity.ca_bundle import load_bundle
-from peerd.model.keys import EXPORT_TO, IMPORTERS
+from peerd.model.keys import EXPORT_TO, IMPORTERS, LINKED_FROM
 from peerd.transport.tls import public_key_sha256
 from tests.e2e.installing import ADDRESSES, clusters, install_with_helm
 from tests.e2e.ztunnels import ZTUNNEL, pytestmark
@@ -50,11 +50,14 @@ async def test_an_inner_tunnel_reaches_only_the_pod_that_the_gateway_chose(two_a
         address = west.api.admin.get(kube_object("Pod", pay.name, "shop"))["status"]["podIP"]
         from_east = partial(in_the_east.pod("web", "front").get, f"http://{PAY}/")
         await until(from_east, "pay in west")
+        assert call("north", PAY) == "503"
+        north = f"north={public_key_sha256(cas['north'].certificate)}"
+        there.run(f"kubectl annotate namespace istio-system {LINKED_FROM}={north}")
         await until(partial(call, "north", PAY, PAY), "pay in west")
 
         pin = f"peering.peerd.io/issuer-sha256={public_key_sha256(cas['east'].certificate)}"
         link = "gateways.gateway.networking.k8s.io istio-remote-peer-east -n istio-system"
-        there.run(f"kubectl annotate {link} {pin}")
+        there.run(f"kubectl annotate --overwrite {link} {pin}")
         there.run(f"kubectl annotate service pay -n shop {EXPORT_TO}=east")
         await until(partial(call, "north", PAY), "503")
         await until(from_east, "pay in west")

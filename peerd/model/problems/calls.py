@@ -91,7 +91,7 @@ class CallProblem(Area):
     )
     ClusterNotAdmitted = Error[str, str, str](
         "{peer} does not let {cluster} call {host}",
-        f"add {{cluster}} to the annotation {EXPORT_TO} or {IMPORTERS} there",
+        f"link the clusters, or add {{cluster}} to the annotation {EXPORT_TO} or {IMPORTERS} there",
     )
     BridgeRefusesCaller = Error[str](
         "the bridge to Pods with a sidecar refuses {account}", f"add it to the annotation {BRIDGE} there"
