@@ -161,7 +161,7 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     link = "gateways.gateway.networking.k8s.io istio-remote-peer-west --namespace istio-system"
     assert ADDRESSES["west"] in shell.run(f"kubectl get {link} --output yaml"), "links stay"
 
-    description.write_text(description.read_text() + "mode: split\n")
+    description.write_text(description.read_text() + "mode: addon\n")
     output = shell.run("! peerd install east.yaml")
     assert "peerd runs in another mode here; first follow docs/platform/migration.md" in output
     moved = "sed 's/east-net/b/; s/^mode:.*/trustDomain: c/' east.yaml | peerd install - --generate"
@@ -169,7 +169,7 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     assert "network: would change from east-net to b;" in shell.run(f"! {moved} | {checks}")
     shell.run(f"{moved} --force | {checks}")
 
-    description.write_text(description.read_text().replace("mode: split\n", ""))
+    description.write_text(description.read_text().replace("mode: addon\n", ""))
     shell.run(commands(section("docs/platform/upgrade.md", "Upgrade and roll back")))
     east.until(partial(east.ready, "peerd"), "peerd is ready again")
 

@@ -7,15 +7,13 @@ role of istiod. West is east's peer.
 import asyncio
 
 import pytest
-import yaml
 
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
 from tests.support.fakes.istiod_stand_in import (
-    BESIDE_ROLES,
+    ADDON_ROLES,
     ISTIO,
     MULTI_NETWORK,
     RIGHT,
-    SELECT,
     deployment,
     generated,
     short,
@@ -23,19 +21,24 @@ from tests.support.fakes.istiod_stand_in import (
 from tests.support.oracles import rbac
 from tests.support.rigs.beside_cluster import linked
 from tests.support.rigs.gateway_objects import GatewayStory, a_gateway
+from tests.support.rigs.mirroring import grant
+from tests.support.rigs.ports import unused_ports
 
 
 @pytest.fixture
 async def clusters(two_api_servers, tmp_path):
     """East has an istiod and is linked to west, which exports `reviews`. No peerd runs yet."""
     async with linked(two_api_servers, tmp_path) as (east, west):
-        for file in sorted(BESIDE_ROLES.glob("*role.yaml")):
-            east.api.admin.apply(yaml.safe_load(file.read_text()))
+        grant(east.api)
         east.api.admin.delete(kube_object("Secret", "cacerts", SYSTEM))
-        east.set_mode("beside")
+        east.set_mode("addon")
+        east.flags += (f"--mirror-addr=127.0.0.1:{unused_ports(1)[0]}",)
+        # Peers get a WorkloadEntry only for a name that Envoys may call.
+        east.api.admin.create(kube_object("DestinationRule", "reviews", "shop", spec={"host": HOST}))
         yield east, west
 
 
+HOST = "reviews.shop.mesh.internal"
 ENTRY = "ServiceEntry/shop/autogen.shop.reviews"
 ENDPOINTS = "WorkloadEntry/shop/autogen.west.shop.reviews"
 OWN = {"serviceentries", "workloadentries", "deployments", "gatewayclasses/status"}
@@ -78,13 +81,12 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
     await east.until(lambda: "subjectAltNames" in _tree(east, ENTRY)["spec"], 20, "the peer's identity")
     written = await east.until_written(ENTRY, ENDPOINTS)
     entry = written[ENTRY]["spec"]
-    assert entry["hosts"] == ["reviews.shop.mesh.internal"]
+    assert entry["hosts"] == [HOST]
     assert entry["workloadSelector"] == {"labels": {"app": "reviews"}}
     assert entry["subjectAltNames"] == ["spiffe://cluster.local/ns/shop/sa/reviews"]
-    assert "addresses" not in entry, "only istiod allocates addresses (D28)"
     assert "status" not in written[ENTRY]
     (endpoints,) = (tree["spec"] for key, tree in written.items() if short(key) == ENDPOINTS)
-    assert (endpoints["network"], endpoints["weight"]) == ("west-net", 3)
+    assert (endpoints["network"], endpoints["weight"]) == ("peerd.west", 3)
     assert "address" not in endpoints
 
     for number in (2, 3):
@@ -98,47 +100,30 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
     east.api.admin.patch(_service("reviews"), {"metadata": {"labels": {"solo.io/service-scope": None}}})
     await east.until_written()
     assert east.api.admin.get(theirs) is not None
-    assert await replica.debug("peers") is not None  # TokenReview also works beside istiod
+    assert await replica.debug("peers") is not None  # TokenReview also works in mode addon
     await east.until_condition(OUR_CLASS, "Accepted", status="True")
     assert east.conditions(THEIR_CLASS)["Accepted"]["status"] == "Unknown", "only istiod accepts it (D33)"
     requests = east.api.audit.requests(rbac.USER, mark)
     assert rbac.refused(requests) == []
     # test_rbac.py tests the common rights, and servers that cannot stream lists.
-    own = [each for each in rbac.granted(BESIDE_ROLES) if each.resource in OWN and each.verb != "list"]
+    own = [each for each in rbac.granted(ADDON_ROLES) if each.resource in OWN and each.verb != "list"]
     assert rbac.unused(own, requests) == []
 
 
-async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
-    """Entries go to the Service's namespace, or to the system namespace if istiod's flags are wrong."""
+async def test_a_wrong_flag_of_istiod_shows_in_the_status_an_event_and_a_metric(clusters):
     east, west = clusters
     east.istiod.flags({})
-    east.istiod.rolled_out()
     east.service("reviews", "20.1", 1, labels=GLOBAL)
     _, replica = await asyncio.gather(west.start("west-0"), east.start("east-0"))
-    written = await east.until_written(*AWAY)
-    for tree in written.values():
-        assert "app" not in tree["metadata"]["labels"], "no Service may select the entry (D41)"
-        assert "app" not in tree["spec"].get("workloadSelector", {}).get("labels", {})
-    problems = await replica.debug("diagnostics")
-    assert SELECT in str(problems)
     reviews = _service("reviews")
-    await east.until(lambda: SELECT in str(east.conditions(reviews)), 20, "the flag in the Service's status")
-    await east.until(lambda: SELECT in str(east.api.admin.items("v1", "Event", "shop")), 20, "an Event of it")
-    wrong = f'peerd_istiod_flags_wrong{{flag="{SELECT}"}} 1.0'
+    await east.until(lambda: MULTI_NETWORK in str(east.conditions(reviews)), 20, "the status")
+    await east.until(lambda: MULTI_NETWORK in str(east.api.admin.items("v1", "Event")), 20, "an Event")
+    assert MULTI_NETWORK in str(await replica.debug("diagnostics"))
+    wrong = f'peerd_istiod_flags_wrong{{flag="{MULTI_NETWORK}"}} 1.0'
     assert wrong.encode() in (await replica._get("/metrics", ""))[1]
 
     east.istiod.flags(RIGHT)
-    await asyncio.sleep(3)
-    assert {short(key) for key in generated(east.api)} == AWAY, "older Pods may still run with the old flags"
-    east.istiod.rolled_out()
-    await east.until_written(ENTRY, ENDPOINTS)
-    await east.until(lambda: SELECT not in str(east.conditions(reviews)), 20, "the flag's end in the status")
-
-    east.istiod.flags({**RIGHT, "OTHER": "x"})  # a new rollout with the right flags moves nothing
-    await asyncio.sleep(3)
-    assert {short(key) for key in generated(east.api)} == {ENTRY, ENDPOINTS}
-    east.istiod.flags({**RIGHT, MULTI_NETWORK: "true"})
-    await east.until_written(*AWAY)
+    await east.until(lambda: MULTI_NETWORK not in str(east.conditions(reviews)), 20, "the end of it")
 
 
 async def test_peerd_and_its_gateway_outlive_their_revision_of_istiod(clusters):

@@ -1,4 +1,4 @@
-"""How many writes peerd makes next to an istiod: none for replaced Pods, a few for peers that flap (D20).
+"""How many writes peerd makes next to an istiod: none for replaced Pods or for peers that flap (D20).
 
 Everything runs in virtual time, from the changes of west's Pods to east's writer. The tests use both an
 in-memory API server and a real one.
@@ -6,11 +6,13 @@ in-memory API server and a real one.
 
 import pytest
 
-from peerd.limits import KUBE_WRITES, OBJECT_WRITES
+from peerd.derive.names.generated_names import detour_name
+from peerd.limits import KUBE_WRITES
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.routing import Health
 from tests.support.fakes.fake_objects import FakeObjects
-from tests.support.oracles.beside import Beside
+from tests.support.oracles.beside import SCENARIOS
+from tests.support.rigs.addon_scenarios import AddonScenario
 from tests.support.rigs.beside_writes import Link, Rig
 from tests.support.rigs.clusters import Cluster, gone, pod, service, system
 
@@ -76,39 +78,23 @@ async def test_scaling_causes_one_write_for_each_announcement(either_api):
     assert list(rig.weights().values()) == [20]
 
 
-async def _flap(rig, link, seconds, times=50):
+async def _flap(rig, link, seconds, times):
     for _ in range(times):
         for health in (Health.FAILING, Health.GOOD):
             link.probed(health)
             await rig.work(seconds)
 
 
-async def test_peer_that_flaps_fast_costs_a_handful_of_writes(either_api):
-    """The peer fails and answers again 50 times in 100 s.
-
-    peerd makes 5 writes at once, then one every 10 s.
-    """
-    rig = Rig(either_api)
-    link = await _linked(rig, west_with(20))
-    await _linked(rig, west_with(20, "north"), "north")
-    before, began = len(rig.api.writes), rig.now
-    await _flap(rig, link, 1)
-    bound = OBJECT_WRITES.value + (rig.now - began) / 10
-    assert 0 < len(rig.api.writes) - before <= bound
-    await rig.work(30)
-    assert set(rig.weights().values()) == {20}, "the final weights must be correct"
-
-
-async def test_peer_that_flaps_slowly_costs_two_writes_each_time(either_api):
-    """Ten times, the peer fails for one minute. Each time, its entry is deleted and then written again."""
-    rig = Rig(either_api)
+@pytest.mark.parametrize(("seconds", "times"), [(1, 20), (60, 3)], ids=["fast", "slowly"])
+async def test_peer_that_flaps_causes_no_write(seconds, times):
+    """Its mirror moves the calls, so its entry stays as it is."""
+    rig = Rig(FakeObjects())
     link = await _linked(rig, west_with(20))
     await _linked(rig, west_with(20, "north"), "north")
     before = len(rig.api.writes)
-    await _flap(rig, link, 60, times=10)
-    writes = rig.api.writes[before:]
-    assert len(writes) == 20
-    assert {name.split(".")[1] for _, _, _, name, _ in writes} == {"west"}
+    await _flap(rig, link, seconds, times)
+    assert len(rig.api.writes) == before
+    assert list(rig.weights().values()) == [20, 20]
 
 
 async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
@@ -116,14 +102,14 @@ async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     before = len(rig.api.writes)
-    await _flap(rig, link, 1)
+    await _flap(rig, link, 1, 20)
     assert len(rig.api.writes) == before
 
 
 async def test_deleting_a_peer_deletes_only_its_objects(either_api):
     """peerd deletes the peer's WorkloadEntries, and the ServiceEntries of names that only it serves."""
     rig = Rig(either_api)
-    shared, own = west_with(3), west_with(3, "west", "ratings")
+    shared, own = west_with(3, "north"), west_with(3, "west", "ratings")
     own.apply([service("reviews", GLOBAL), _pod("reviews", 1)])
     west = await _linked(rig, own, "west")
     await _linked(rig, shared, "north")
@@ -133,7 +119,8 @@ async def test_deleting_a_peer_deletes_only_its_objects(either_api):
     await rig.work(5)
     lost = before.keys() - rig.api.objects.keys()
     assert {name.rpartition(".")[0] if plural == "workloadentries" else name for plural, _, name in lost} == {
-        "autogen.west.shop.ratings", "autogen.west.shop.reviews", "autogen.shop.ratings"
+        "autogen.west.shop.ratings", "autogen.west.shop.reviews", "autogen.shop.ratings",
+        detour_name("ratings.shop.mesh.internal"),
     }  # fmt: skip
     kept = {key: tree for key, tree in rig.api.objects.items() if before.get(key) != tree}
     assert kept == {}, "nothing else was touched"
@@ -141,10 +128,10 @@ async def test_deleting_a_peer_deletes_only_its_objects(either_api):
 
 async def test_flat_network_causes_one_write_for_each_changed_pod(either_api):
     """Each remote endpoint on our own network has a WorkloadEntry of its own."""
-    rig, beside = Rig(either_api), Beside("network-flat")
-    steps = beside.play()
+    rig, scenario = Rig(either_api), AddonScenario(SCENARIOS / "network-flat.yaml")
+    steps = scenario.play()
     next(steps)
-    rig.east = beside.clusters["east"]
+    rig.east = scenario.clusters["east"]
     await rig.work(5)
     for step in steps:
         before, there = len(rig.api.writes), _entries(rig)

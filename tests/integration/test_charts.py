@@ -12,6 +12,7 @@ import yaml
 
 from peerd.cli.config import resolve
 from peerd.model.config import SETTINGS
+from peerd.model.mode import LEAVE_MODE, REMOVED_MODES
 from peerd.model.sizes import SIZES
 from tests.support.apiserver import ApiFailure
 from tests.support.builders.kube_objects import SYSTEM, kube_object
@@ -88,7 +89,7 @@ def test_each_value_changes_the_rendered_objects(charts_cluster, name):
 
 @pytest.mark.parametrize(
     ("name", "value"),
-    [("size", "medium"), ("mode", "both"), ("gatewayClasses.create", True), ("image.pullPolicy", "Never")],
+    [("size", "medium"), ("gatewayClasses.create", True), ("image.pullPolicy", "Never")],
 )
 def test_the_api_server_accepts_the_remaining_enum_values(charts_cluster, name, value):
     dry_run(charts_cluster, template("peerd", with_values({name: value}), namespace=SYSTEM))
@@ -141,7 +142,7 @@ def test_the_schema_allows_unknown_keys_only_in_kubernetes_and_istio_objects():
     }  # fmt: skip
 
 
-@pytest.mark.parametrize("mode", ["standalone", "addon", "split", "beside", "both"])
+@pytest.mark.parametrize("mode", ["standalone", "addon"])
 @pytest.mark.parametrize("revision", ["", "canary"])
 def test_the_api_server_accepts_the_control_plane(charts_cluster, mode, revision):
     """All values of OTHER are set at once. In each mode, the objects pass strict validation."""
@@ -172,9 +173,9 @@ def verbs(objects, resource):
     [
         ({}, "secrets", {"create"}),
         ({"rights": None}, "secrets", {"create"}),  # an upgrade with --reuse-values
-        ({"mode": "beside"}, "secrets", set()),
-        ({"mode": "split", "rights.createCaSecret": "never"}, "secrets", set()),
-        ({"mode": "beside", "rights.listSecrets": True}, "secrets", {"list"}),
+        ({"mode": "addon"}, "secrets", set()),
+        ({"rights.createCaSecret": "never"}, "secrets", set()),
+        ({"rights.createCaSecret": "never", "rights.listSecrets": True}, "secrets", {"list"}),
         ({"gateways.create": False}, "deployments", set()),
         ({"settings": {"service-exports": False}}, "serviceimports", {"list", "watch", "get", "delete"}),
     ],
@@ -195,9 +196,8 @@ def test_peerd_may_create_no_secret_once_there_is_a_ca(api_server, tmp_path, nam
         assert verbs(filter(None, yaml.load_all(text, Loader=yaml.CSafeLoader)), "secrets") == expected
 
 
-@pytest.mark.parametrize("mode", ["standalone", "split"])
-def test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots(mode):
-    changes = {"mode": mode, "caAddress": OTHER["caAddress"], "rights.createCaSecret": "always"}
+def test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots():
+    changes = {"caAddress": OTHER["caAddress"], "rights.createCaSecret": "always"}
     objects = template("peerd", with_values(changes), namespace=SYSTEM)
     rules = str([each.get("rules") for each in objects])
     on_secrets = [
@@ -215,10 +215,16 @@ def test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots(mode):
     assert {config.xds_cert_dir, *(each.rpartition("/")[0] for each in files)} <= mounts
 
 
+@pytest.mark.parametrize("mode", REMOVED_MODES)
+def test_stored_values_with_a_removed_mode_are_refused_with_the_upgrade_step(mode):
+    with pytest.raises(HelmError, match=LEAVE_MODE):
+        template("peerd", with_values({"mode": mode}), namespace=SYSTEM)
+
+
 def test_each_mode_renders_its_own_objects():
-    """Standalone mode uses istiod's names, which tools expect. Beside mode must not use them (D35)."""
+    """Standalone mode uses istiod's names, which tools expect. Mode addon must not use them (D35)."""
     alone = by_name(template("peerd", PEERD, namespace=SYSTEM))
-    beside = by_name(template("peerd", with_values({"mode": "beside"}), namespace=SYSTEM))
+    addon = by_name(template("peerd", with_values({"mode": "addon"}), namespace=SYSTEM))
     assert alone["Service", "istiod"]["spec"]["ports"][0]["port"] == 15012
     pod = alone["Deployment", "peerd"]["spec"]["template"]["metadata"]["labels"]
     assert pod["app"] == "istiod"
@@ -226,10 +232,10 @@ def test_each_mode_renders_its_own_objects():
     assert {"name": "CLUSTER_ID", "value": "Kubernetes"} in container["env"]  # where Kiali looks
     assert "http-monitoring" in [port["name"] for port in alone["Service", "istiod"]["spec"]["ports"]]
     assert ("GatewayClass", "istio-remote") in alone
-    assert ("GatewayClass", "istio-remote") not in beside
-    assert ("GatewayClass", "istio-eastwest") in beside
-    assert ("ConfigMap", "istio") not in beside
-    for each in beside.values():
+    assert ("GatewayClass", "istio-remote") not in addon
+    assert ("GatewayClass", "istio-eastwest") in addon
+    assert ("ConfigMap", "istio") not in addon
+    for each in addon.values():
         labels = each["metadata"]["labels"] | each.get("spec", {}).get("template", {}).get(
             "metadata", {}
         ).get("labels", {})

@@ -166,7 +166,7 @@ async def test_a_live_peer_is_not_called_well_unless_istiod_uses_it(browser):
     ("mode", "command", "label"),
     [
         (RunMode.ADDON, "peerd join", "istio.io/global=true"),
-        (RunMode.BESIDE, "peerd multicluster link", "solo.io/service-scope=global"),
+        (RunMode.STANDALONE, "peerd multicluster link", "istio.io/global=true"),
     ],
 )
 async def test_an_empty_cluster_gets_the_first_steps_of_its_mode(browser, mode, command, label):
@@ -178,7 +178,7 @@ async def test_an_empty_cluster_gets_the_first_steps_of_its_mode(browser, mode, 
             assert "does not know it" in (await show(browser, dashboard, query, 404)).text
     assert command in document.find(id="peers").text
     assert label in document.find(id="names").text
-    assert "istiod serves the ztunnels" in document.find(id="clients").text
+    assert ("istiod serves the ztunnels" in document.find(id="clients").text) == mode.has_istiod
 
 
 async def test_the_broken_link_of_another_cluster_has_advice_too(browser):

@@ -1,6 +1,7 @@
 """Generated objects on a real API server, for names that are long, invalid or similar (D36)."""
 
-from tests.support.rigs.beside_writes import Link, Rig
+from tests.support.rigs.addon import IN_MESH
+from tests.support.rigs.beside_writes import KINDS, Link, Rig
 from tests.support.rigs.clusters import Cluster, namespace, pod, service, system
 
 GLOBAL = {"solo.io/service-scope": "global"}
@@ -12,7 +13,7 @@ CLUSTERS = ("west.prod", "west-prod", "West_Prod", "west/prod", "w" * 252 + "x",
 async def test_every_peer_has_an_entry_whatever_it_is_called(either_api):
     rig = Rig(either_api)
     rig.api.namespace(LONG)
-    rig.east.apply([namespace(LONG)])
+    rig.east.apply([namespace(LONG, IN_MESH)])
     links = []
     for number, name in enumerate(CLUSTERS, 1):
         west = Cluster(name, [system(f"net-{number}"), service(OTHER, GLOBAL, namespace=LONG)])
@@ -21,7 +22,7 @@ async def test_every_peer_has_an_entry_whatever_it_is_called(either_api):
         links[-1].announce(rig.now)
         await rig.work(3)
     there = rig.api.objects
-    assert {f"{_kind(plural)}/{where}/{name}" for plural, where, name in there} == set(rig.east.generated)
+    assert {f"{KINDS[plural]}/{where}/{name}" for plural, where, name in there} == set(rig.east.generated)
     entries = {name: tree for (plural, _, name), tree in there.items() if plural == "workloadentries"}
     whose = {tree["metadata"]["annotations"]["peering.peerd.io/cluster"] for tree in entries.values()}
     assert whose == set(CLUSTERS)
@@ -37,7 +38,7 @@ async def test_names_that_could_collide_stay_distinct(either_api):
     """Simply joining the cluster, namespace and service names would give different objects the same name."""
     rig = Rig(either_api)
     rig.api.namespace("shop-cart")
-    rig.east.apply([namespace("shop-cart")])
+    rig.east.apply([namespace("shop-cart", IN_MESH)])
     west = Cluster("west", [system("west")])
     for where, name in (("shop-cart", "web"), ("shop", "cart-web"), ("shop", "web")):
         west.apply(
@@ -49,10 +50,6 @@ async def test_names_that_could_collide_stay_distinct(either_api):
         Link(rig.east, cluster, name, network).announce(rig.now)
     await rig.work(5)
     there = rig.api.objects
-    assert {f"{_kind(plural)}/{where}/{name}" for plural, where, name in there} == set(rig.east.generated)
+    assert {f"{KINDS[plural]}/{where}/{name}" for plural, where, name in there} == set(rig.east.generated)
     assert sum(plural == "workloadentries" for plural, *_ in there) == 4
     assert rig.notices == []
-
-
-def _kind(plural):
-    return {"serviceentries": "ServiceEntry", "workloadentries": "WorkloadEntry"}[plural]

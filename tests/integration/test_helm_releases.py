@@ -61,14 +61,14 @@ def _arguments(api, name="peerd"):
     return arguments
 
 
-def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, releases):
+def test_a_release_goes_through_both_modes_and_leaves_nothing(api_server, releases):
     """The upgrades use each of helm's flags for reusing values."""
     before = _objects(api_server)
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east", "size": "medium"})
     first, arguments = _objects(api_server).keys(), _arguments(api_server)
-    releases.upgrade({"mode": "both"}, "--reuse-values")
-    releases.upgrade({"mode": "beside", "replicas": 1}, "--reset-then-reuse-values")
-    assert {"--mode=beside", "--cluster-id=east"} <= set(_arguments(api_server)), "the given values apply"
+    releases.upgrade({"mode": "addon"}, "--reuse-values")
+    releases.upgrade({"replicas": 1}, "--reset-then-reuse-values")
+    assert {"--mode=addon", "--cluster-id=east"} <= set(_arguments(api_server)), "the given values apply"
     releases.upgrade({"revision": "canary", "mode": "standalone"}, "--reuse-values")
     assert "--revision=canary" in _arguments(api_server, "peerd-canary")
     releases.run("rollback", "peerd", "1")
@@ -107,14 +107,14 @@ def test_values_may_be_combined(charts_cluster, seed):
     """With random combinations of values from OTHER, every object is rendered once and is accepted."""
     drawn = random.Random(seed)
     changes = {name: value for name, value in OTHER.items() if drawn.random() < 0.5}
-    changes["mode"] = drawn.choice(["standalone", "beside", "both"])
+    changes["mode"] = drawn.choice(["standalone", "addon"])
     rendered = template("peerd", with_values(changes), namespace=SYSTEM)
     named = [(each["kind"], each["metadata"].get("namespace"), each["metadata"]["name"]) for each in rendered]
     assert len(set(named)) == len(named)
     dry_run(charts_cluster, rendered)
 
 
-@pytest.mark.parametrize("mode", ["standalone", "beside", "both"])
+@pytest.mark.parametrize("mode", ["standalone", "addon"])
 def test_every_pod_may_run_where_pods_are_restricted(api_server, mode):
     """All Pods (control plane, uninstall Job and gateways) meet the `restricted` Pod Security level."""
     tight = {"pod-security.kubernetes.io/enforce": "restricted"}

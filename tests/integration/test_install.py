@@ -32,8 +32,8 @@ FOLDERS = {
 DESCRIPTION: dict[str, Any] = {"cluster": "east", "network": "east-net", "version": "1.30.2"}
 SETUPS = [
     ("standalone", {"revision": "canary", "installNamespace": "mesh"}),
-    ("split", {"platform": "openshift", "revision": "canary"}),
-    ("beside", {}),
+    ("addon", {"platform": "openshift", "revision": "canary"}),
+    ("addon", {}),
 ]
 
 
@@ -58,14 +58,14 @@ def container(workload):
 
 @pytest.mark.parametrize(("mode", "fields"), SETUPS)
 def test_ztunnels_find_peerd(mode, fields):
-    """In mode beside, ztunnels dial istiod instead."""
+    """In mode addon, ztunnels dial istiod instead."""
     plan = planned(mode, fields)
     peerd = ours(plan["peerd"])
     address = plan["ztunnel"].values["xdsAddress"]
     service, namespace, rest = address.split(".", 2)
     assert rest == "svc:15012"
     assert namespace == plan["peerd"].namespace
-    assert (("Service", service) in peerd) == (mode != "beside")
+    assert (("Service", service) in peerd) == (mode != "addon")
     assert f"{service}.{namespace}.svc" in server_names(namespace, fields.get("revision", ""))
     if plan["ztunnel"].namespace != namespace:
         (deployment,) = (each for (kind, _), each in peerd.items() if kind == "Deployment")
@@ -98,7 +98,7 @@ def test_istios_charts_render_consistent_names_addresses_and_versions(mode, fiel
         istiod = {each["name"]: each.get("value") for each in container(trees["Deployment", service])["env"]}
         assert istiod["CLUSTER_ID"] == "east"
         assert istiod["CA_TRUSTED_NODE_ACCOUNTS"] == f"{plan['ztunnel'].namespace}/ztunnel"
-        assert istiod["AMBIENT_ENABLE_MULTI_NETWORK"] == ("true" if mode == "split" else "false")
+        assert istiod["AMBIENT_ENABLE_MULTI_NETWORK"] == "true"
 
 
 def test_on_openshift_no_pod_has_a_fixed_user():

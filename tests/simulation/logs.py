@@ -10,7 +10,7 @@ from tests.simulation.guarantees import NO_ERRORS
 from tests.simulation.history import Violation
 from tests.simulation.loop import current_process
 
-_PROVOKED = {"IstiodFlagsWrong", "TakeoverBesideIstiod", "TakeoverHeadless", "PodsDistrustUs"}
+_PROVOKED = {"IstiodFlagsWrong", "TakeoverHeadless", "PodsDistrustUs"}
 """Mistakes of users that scenarios make on purpose."""
 
 

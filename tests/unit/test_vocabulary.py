@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from peerd.model.mode import RunMode
+from peerd.model.mode import REMOVED_MODES
 from tests.support.rigs.documented import BLOCK, ROOT
 
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/start/*.md")), *sorted(ROOT.glob("docs/apps/*.md"))]
@@ -13,16 +13,16 @@ COMMON = {"global Service", "flat network", "problem", "step", "member", "commit
 """Words of the glossary that Istio or plain English has too."""
 _GLOSSARY = (ROOT / "docs/reference/glossary.md").read_text("utf-8")
 _TERMS = {term for cell in re.findall(r"(?m)^\| (\w.*?) \|", _GLOSSARY) for term in cell.split(", ")}
-FROZEN = {mode.value for mode in RunMode} - {"addon", "standalone"}
+REMOVED = {*REMOVED_MODES}
 FORBIDDEN = _TERMS - EXPLAINED - COMMON - {"word"}
 
 
 def own_words(text):
-    """Return the frozen modes and forbidden terms in a text. Code and addresses do not count as terms."""
+    """Return the removed modes and forbidden terms in a text. Code and addresses do not count as terms."""
     text = " ".join(BLOCK.sub("", text).split())
     prose = re.sub(r"`.*?`|\]\(.*?\)|readiness probe", "", text)
     terms = {term for term in FORBIDDEN if re.search(rf"(?i)\b{term}(e?s|n?ed|(?<=e)d|n?ing)?\b", prose)}
-    return terms | {mode for mode in FROZEN if f"`{mode}`" in text}
+    return terms | {mode for mode in REMOVED if f"`{mode}`" in text}
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
@@ -40,10 +40,10 @@ def test_the_concepts_explain_the_allowed_words():
     assert set(re.findall(r"\*\*(.+?)\*\*", page)) == EXPLAINED
 
 
-def test_the_guides_leave_the_frozen_modes_to_their_own_page():
+def test_the_guides_leave_the_removed_modes_to_their_own_page():
     """Only a change of the mode leads through them."""
     guides = (page for part in ("platform", "optional") for page in ROOT.glob(f"docs/{part}/*.md"))
-    naming = {page.name for page in guides if own_words(page.read_text("utf-8")) & FROZEN}
+    naming = {page.name for page in guides if own_words(page.read_text("utf-8")) & REMOVED}
     assert naming == {"split-routes.md", "migration.md"}
 
 

@@ -1,14 +1,14 @@
 """Recordings of the configuration that a real istiod built from peerd's objects and sent to its proxies.
 
-Each mode of peerd has a folder. `east.yaml` and `west.yaml` have the objects that peerd reads in two
-clusters. `entries.yaml` has the objects that peerd wrote into east. `endpoints.json` has istiod's answers to
-east's Envoys. In the folder `beside`, this file also has the answers to east's ztunnel. `waypoint.json` has
-listeners and clusters of west's waypoint, with inline endpoints and certificates.
+Each folder has a pair of clusters. `west.yaml` has the objects that peerd reads in west. `east.yaml` and
+`entries.yaml` have what east's istiod read, and `endpoints.json` has its answers to east's Envoys. The
+entries lead straight to west's gateway, without a mirror. The tests use only what Envoys ask of it.
 
-The folder `sidecars` has another pair of clusters in mode `split`. There, west's gateway has the port for
-sidecars. In this folder, `endpoints.json` also has the TLS settings that east's Envoys use for each endpoint.
+In the folder `waypoints`, `waypoint.json` has listeners and clusters of west's waypoint, with inline
+endpoints and certificates. In the folder `sidecars`, west's gateway has the port for sidecars, and
+`endpoints.json` also has the TLS settings that east's Envoys use for each endpoint.
 
-`canary.yaml` is a variant of west in mode `split`. In it, all Services except one have a waypoint, and
+`canary.yaml` is a variant of west. In it, all Services except one have a waypoint, and
 `reviews` has two waypoints. `envoy-gateway.yaml` is a variant of east that runs Envoy Gateway and no istiod.
 """
 
@@ -29,7 +29,6 @@ from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
 from peerd.transport.pipes import SocketPipe
 from tests.support.builders.identities import material
-from tests.support.oracles.beside import manifests
 from tests.support.oracles.paths import answers, words
 from tests.support.oracles.ztunnel_choice import Client
 from tests.support.rigs.clusters import Cluster, put
@@ -43,39 +42,10 @@ CALLER = "spiffe://cluster.local/ns/web/sa/"
 INTERNAL = "type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.InternalListener"
 
 
-def cluster(name, file, mode):
+def cluster(name, file, mode=RunMode.ADDON):
     trees = yaml.safe_load_all((HERE / file).read_text("utf-8"))
     objects = [IstiodChange(IstiodFlags(True)), *(put(tree["kind"], tree) for tree in trees)]
     return Cluster(name, objects, mode=mode)
-
-
-@pytest.fixture(scope="module")
-def modes():
-    """Return the pair (east, west) for each folder. East has imported west's exports."""
-    pairs = {}
-    for folder, mode, gateway in (
-        ("split", RunMode.SPLIT, "peer-west"),
-        ("sidecars", RunMode.SPLIT, "istio-remote-peer-west"),
-        ("beside", RunMode.BESIDE, "istio-remote-peer-west"),
-    ):
-        east, west = (cluster(name, f"{folder}/{name}.yaml", mode) for name in ("east", "west"))
-        east.pull(gateway, west)
-        pairs[folder] = east, west
-    return pairs
-
-
-@pytest.mark.parametrize("folder", ["split", "sidecars", "beside"])
-def test_the_written_objects_match_the_recording(modes, folder):
-    """If this fails, record istiod's answer to the new objects before you update `entries.yaml`."""
-    written = manifests(modes[folder][0].generated)
-    for meta in (tree["metadata"] for tree in written.values()):  # istiod does not read those for Argo CD
-        meta["annotations"] = {key: text for key, text in meta["annotations"].items() if "argocd" not in key}
-    recorded = {}
-    for tree in yaml.safe_load_all((HERE / folder / "entries.yaml").read_text("utf-8")):
-        meta = tree["metadata"]
-        key = f"{tree['kind']}/{meta['namespace']}/{meta['name']}"
-        recorded[key] = {"metadata": meta, "spec": tree["spec"]}
-    assert written == recorded
 
 
 def endpoints(folder):
@@ -83,22 +53,9 @@ def endpoints(folder):
     return json.loads((HERE / folder / "endpoints.json").read_text("utf-8"))
 
 
-def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
-    """ztunnels reach ambient Services that have no waypoint. Other Services get a warning and a fix."""
-    recorded = endpoints("beside")
-    reached = {host for host, endpoints in recorded.pop("ztunnel").items() if endpoints}
-    assert reached == {"plain.shop.mesh.internal"}
-    assert all(not endpoints for hosts in recorded.values() for endpoints in hosts.values())
-    fixes = {each.object: each.fix for each in modes["beside"][1].diagnostics.values()}
-    assert fixes["Service/shop/reviews"] == "run peerd with --mode=addon, or remove the label"
-    assert fixes["Service/shop/bare"] == "label the namespace istio.io/dataplane-mode=ambient"
-    assert fixes["Service/shop/side"] == fixes["Service/shop/old"]
-    assert fixes["Service/shop/old"].startswith("use ambient, or run peerd with --mode=addon and")
-
-
 def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
     """As recorded, two waypoints each get half of the calls to `reviews`."""
-    west = cluster("west", "canary.yaml", RunMode.SPLIT)
+    west = cluster("west", "canary.yaml")
     waypoint, canary, plain = "10.244.2.10", "10.244.2.12", "10.244.2.8"
     weights = {}
     for name in ("plain", "reviews", "side", "old", "bare"):
@@ -114,7 +71,7 @@ def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
 
     Envoy got the first for a Service. It got the second for a Backend that points to a global name.
     """
-    west = cluster("west", "canary.yaml", RunMode.SPLIT)
+    west = cluster("west", "canary.yaml")
     east = cluster("east", "envoy-gateway.yaml", RunMode.STANDALONE)
     east.pull("istio-remote-peer-west", west)
     (proxy,) = east.workloads_of(
@@ -127,13 +84,13 @@ def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
         assert words(shares) == "west by waypoint waypoint"
 
 
-def test_istiod_sends_envoys_to_names_that_the_gateway_knows(modes):
+def test_istiod_sends_envoys_to_names_that_the_gateway_knows():
     """A waypoint and an ingress gateway get only one endpoint for each global name: west's gateway.
 
     A sidecar gets no endpoints.
     """
-    recorded = endpoints("split")
-    west = modes["split"][1]
+    recorded = endpoints("waypoints")
+    west = cluster("west", "waypoints/west.yaml")
     for who in ("waypoint", "ingress"):
         assert len(recorded[who]) == 4
         for name, sent in recorded[who].items():
@@ -146,13 +103,13 @@ def test_istiod_sends_envoys_to_names_that_the_gateway_knows(modes):
     assert list(recorded["sidecar"].values()) == [[]] * 4
 
 
-def test_istiod_sends_sidecars_and_ingress_gateways_to_a_pod_with_a_sidecar(modes):
+def test_istiod_sends_sidecars_and_ingress_gateways_to_a_pod_with_a_sidecar():
     """Sidecars and ingress gateways call the sidecar port of west's gateway.
 
     The gateway knows the SNI, and the Pod has the right identity.
     """
     recorded = endpoints("sidecars")
-    west = modes["sidecars"][1]
+    west = cluster("west", "sidecars/west.yaml")
     assert recorded.keys() == {"sidecar", "ingress"}
     for hosts in recorded.values():
         ((endpoint,),) = hosts.values()
@@ -178,7 +135,7 @@ async def waypoint(tmp_path, certificates):
     shown = material(ca, "spiffe://cluster.local/ns/shop/sa/wp")
     for name, data in (("cert", shown.certificate_chain), ("key", shown.private_key), ("root", ca.roots_pem)):
         (tmp_path / f"{name}.pem").write_bytes(data)
-    text = (HERE / "split/waypoint.json").read_text("utf-8")
+    text = (HERE / "waypoints/waypoint.json").read_text("utf-8")
     for old, new in (("TLS/", f"{tmp_path}/"), ("10.2.0.", f"{block}."), ("0.0.0.0", f"{block}.20")):
         text = text.replace(old, new)
     extension = {"name": "internal", "typed_config": {"@type": INTERNAL}}

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from peerd.app.parts import SystemClock
+from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.identity import ca_create
 from peerd.identity.authentication import by_token, chain
 from peerd.identity.ca_bundle import load_bundle
@@ -24,15 +25,14 @@ from tests.support.builders import kube_objects
 from tests.support.oracles import rbac
 from tests.support.rigs.kube_read import connect
 
-SELECT = "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES"
 MULTI_NETWORK = "AMBIENT_ENABLE_MULTI_NETWORK"
-RIGHT = {SELECT: "false"}
+RIGHT = installed_flags()
 ISTIO = "networking.istio.io/v1"
-BESIDE_ROLES = rbac.BASE.parent / "beside"
+ADDON_ROLES = rbac.BASE.parent / "beside"
 
 
 class Istiod:
-    """The istiod of one cluster. After `start`, pass `address` and `root_file` to peerd."""
+    """The istiod of one cluster. After `start`, pass `arguments` to peerd."""
 
     def __init__(self, api: ApiServer, root: Path, issuer: ca_create.Issuer, cluster: str) -> None:
         self._api = api
@@ -55,23 +55,20 @@ class Istiod:
         bound = await self._server.start()
         self.address = f"localhost:{bound.rpartition(':')[2]}"
         self._api.admin.apply(deployment(RIGHT if flags is None else flags))
-        self.rolled_out()
+
+    def arguments(self) -> tuple[str, ...]:
+        """Return the flags with which a peerd in mode addon gets its certificate here."""
+        token = self._root / "istio-token"
+        token.write_text(self._api.token(kube_objects.SYSTEM, "peerd", audiences=["istio-ca"]))
+        return (
+            f"--istiod-addr={self.address}",
+            f"--istiod-token-file={token}",
+            f"--istiod-root-file={self.root_file}",
+        )
 
     def flags(self, flags: dict[str, str]) -> None:
-        """Set *flags* in istiod's Deployment, without replacing the Pods yet."""
+        """Set *flags* in istiod's Deployment."""
         self._api.admin.apply(deployment(flags))
-
-    def rolled_out(self) -> None:
-        """Write a status which says that every Pod uses the current template."""
-        tree = self._api.admin.get(deployment({}))
-        status = {
-            "observedGeneration": tree["metadata"]["generation"],
-            "replicas": 1,
-            "updatedReplicas": 1,
-            "readyReplicas": 1,
-            "availableReplicas": 1,
-        }
-        self._api.admin.set_status(tree, status)
 
     def accept(self, gateway: dict[str, Any]) -> None:
         """Copy the addresses of an istio-remote Gateway from its spec to its status."""

@@ -11,7 +11,7 @@ PEERD = yaml.safe_load((CHARTS / "peerd" / "values.yaml").read_text())
 # Sets every value of the chart peerd to something other than its default.
 OTHER: dict[str, Any] = {
     "clusterId": "east",
-    "mode": "beside",
+    "mode": "addon",
     "network": "east-net",
     "trustDomain": "east.local",
     "caAddress": "istio-csr.cert-manager.svc:443",

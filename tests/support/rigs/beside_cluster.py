@@ -27,14 +27,7 @@ class BesideCluster(KubeCluster):
 
     def set_mode(self, mode: str) -> None:
         """Choose the mode for the next start."""
-        token = self.root / "istio-token"
-        token.write_text(self.api.token(SYSTEM, "peerd", audiences=["istio-ca"]))
-        self.flags = (
-            f"--mode={mode}",
-            f"--istiod-addr={self.istiod.address}",
-            f"--istiod-token-file={token}",
-            f"--istiod-root-file={self.istiod.root_file}",
-        )
+        self.flags = (f"--mode={mode}", *self.istiod.arguments())
 
 
 @asynccontextmanager

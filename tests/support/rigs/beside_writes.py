@@ -14,6 +14,7 @@ from peerd.peering.core.steady import SteadyExports
 from peerd.publish.generated_manifests import RESOURCES
 from peerd.publish.generated_objects import GeneratedObjects
 from tests.support.fakes.stepping import SteppedTime
+from tests.support.rigs.addon import IN_MESH, routed
 from tests.support.rigs.clusters import Cluster, gone, namespace, remote_gateway, system
 
 KINDS = {resource.plural: kind for kind, resource in RESOURCES.items()}
@@ -43,6 +44,8 @@ class Link:
         """Pass west's exports through the exporter's rules, and import the result into east."""
         announced = self._steady.put(sorted(self._west.exports.items()), now) + self._steady.due(now)
         self._east.apply([ImportChange(self.key, name, summary) for name, summary in announced])
+        # A peer gets a WorkloadEntry only for the global names that Envoys call.
+        self._east.apply([routed(summary.global_host) for _, summary in announced if summary])
 
     def unlink(self):
         withdrawn = [ImportChange(self.key, name, None) for name in self._west.exports]
@@ -56,8 +59,8 @@ class Rig:
 
     def __init__(self, api):
         self.clock = SteppedTime()
-        base = [system("east"), namespace("shop"), IstiodChange(IstiodFlags(True))]
-        self.east = Cluster("east", base, mode=RunMode.BESIDE)
+        base = [system("east"), namespace("shop", IN_MESH), IstiodChange(IstiodFlags(True))]
+        self.east = Cluster("east", base, mode=RunMode.ADDON)
         self.api = api
         self.api.changed = self._watch
         self.notices = []

@@ -12,10 +12,13 @@ from peerd.identity.x509_builder import Issuer
 from peerd.model.diagnostic import Level
 from peerd.operate.check.findings import Finding
 from peerd.operate.check.report import Report
-from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object, pod
+from tests.support.builders.kube_objects import SYSTEM, kube_object, pod
+from tests.support.fakes.istiod_stand_in import Istiod
 from tests.support.oracles import rbac
 from tests.support.rigs.checked_pair import CheckedPair, cni_configuration, own_gateway, ztunnel_daemon_set
 from tests.support.rigs.kube_cluster import ZTUNNEL, KubeCluster, Tree
+from tests.support.rigs.mirroring import grant
+from tests.support.rigs.ports import unused_ports
 
 NETWORK = "topology.istio.io/network"
 Making = Callable[[CheckedPair], AbstractAsyncContextManager[None]]
@@ -241,19 +244,20 @@ async def restarted(pair: CheckedPair) -> AsyncIterator[None]:
     await asyncio.to_thread(admin.create, POLICY)
     domain = {"metadata": {"annotations": {"gateway.istio.io/trust-domain": "west.local"}}}
     await asyncio.to_thread(admin.patch, pair.east.gateway(pair.west), domain)
-    base = next(tree for tree in rbac.manifests() if tree["kind"] == "Role")
-    beside = next(tree for tree in rbac.manifests(rbac.BASE.parent / "beside") if tree["kind"] == "Role")
-    await asyncio.to_thread(admin.patch, base, {"rules": base["rules"] + beside["rules"]})
-    istiod = deployment("istiod", {"name": "discovery", "image": "istio/pilot:1.32.2"})
-    await asyncio.to_thread(admin.create, istiod)
+    await asyncio.to_thread(grant, pair.east.api, rights={"listSecrets": True})
+    istiod = Istiod(pair.east.api, pair.east.root / "istiod", pair.east._issuer, "east")
+    await istiod.start({})
+    addon = "--mode=addon", f"--mirror-addr=127.0.0.1:{unused_ports(1)[0]}", *istiod.arguments()
     await asyncio.to_thread(admin.create, REMOTE_SECRET)
-    await asyncio.to_thread(rbac.allow_listing_secrets, pair.east.api)
-    for cluster, flag in ((pair.east, "--mode=split"), (pair.west, "--cluster-id=east")):
+    for cluster, flags in ((pair.east, addon), (pair.west, ("--cluster-id=east",))):
         (replica,) = cluster.replicas.values()
         await replica.stop()
-        cluster.flags = (flag,)
-    await asyncio.gather(pair.east.start("east-0"), pair.west.start("west-0"))
-    yield
+        cluster.flags = flags
+    try:
+        await asyncio.gather(pair.east.start("east-0"), pair.west.start("west-0"))
+        yield
+    finally:
+        await istiod.stop()
 
 
 REMOTE_SECRET = kube_object(
@@ -300,7 +304,7 @@ TOGETHER = (
 """These faults can be combined: each is in a different object, and both clusters stay connected."""
 
 AFTER_RESTART = (
-    Fault(restarted, "env", f"Deployment/{SYSTEM}/istiod", "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES=false"),
+    Fault(restarted, "env", f"Deployment/{SYSTEM}/istiod", "AMBIENT_ENABLE_MULTI_NETWORK=true"),
     Fault(
         restarted,
         "stale",

@@ -3,7 +3,6 @@
 import base64
 from contextlib import asynccontextmanager
 
-from peerd.derive.objects.istiod_flags import installed_flags
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.balancer import Balancer
 from tests.support.helm import template
@@ -70,8 +69,6 @@ class Mirroring:
 async def mirroring(apis, root):
     async with linked(apis, root) as (east, west):
         grant(east.api)
-        east.istiod.flags(dict(installed_flags()))
-        east.istiod.rolled_out()
         east.service("web", "10.2", 1, labels=GLOBAL)
         west.service("web", "10.3", 2, labels=GLOBAL)
         await west.start("west-0")

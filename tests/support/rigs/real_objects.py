@@ -4,12 +4,12 @@ It has no watch. After each write, it reads the object and passes it to the call
 decides when the tested code learns of a change, as with `fake_objects`.
 """
 
-from peerd.kube.resources import SERVICE_ENTRY, WORKLOAD_ENTRY
+from peerd.kube.resources import GATEWAY, SERVICE_ENTRY, WORKLOAD_ENTRY
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_objects import RecordedApi
 from tests.support.rigs.kube_read import connect
 
-RESOURCES = {resource.plural: resource for resource in (SERVICE_ENTRY, WORKLOAD_ENTRY)}
+RESOURCES = {resource.plural: resource for resource in (SERVICE_ENTRY, WORKLOAD_ENTRY, GATEWAY)}
 
 
 class RealObjects(RecordedApi):

@@ -45,7 +45,7 @@ class StatusRig:
             owns=PEERD_CONDITIONS.__contains__,
             timed_by_reason=TIMED_BY_REASON,
         )
-        mode = RunMode.BESIDE if with_istiod else RunMode.STANDALONE
+        mode = RunMode.ADDON if with_istiod else RunMode.STANDALONE
         self.statuses = StatusPublisher(
             self.writer,
             clock=self.clock,

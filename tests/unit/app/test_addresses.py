@@ -60,7 +60,7 @@ def test_beside_an_istiod_the_port_for_ztunnels_may_be_in_use():
             xds_addr=f"127.0.0.1:{istiod.getsockname()[1]}",
             peer_addr=FREE,
             http_addr=FREE,
-            mode="beside",
+            mode="addon",
         )
         check_addresses(config)
 

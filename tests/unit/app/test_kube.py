@@ -63,7 +63,7 @@ async def test_secrets_are_not_read_if_the_ca_is_in_files_or_belongs_to_istiod()
     """Nothing is read or written (decision D34)."""
     for config in (
         ServeConfig("kube", "state", ca_dir="ca"),
-        ServeConfig("kube", "state", mode="beside"),
+        ServeConfig("kube", "state", mode="addon"),
     ):
         server = kinds.cluster()
         assert (await joined(server, config=config)).ca is None

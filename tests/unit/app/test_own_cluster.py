@@ -20,7 +20,7 @@ async def test_deployments_that_it_may_not_list_leave_istiods_flags_unread():
     kube, parts, problems = MagicMock(), MagicMock(random=Random(0)), Problems()
     refusal = 'User "peerd" cannot list resource "deployments" in API group "apps" in the namespace "mesh"'
     kube.permissions.missing.return_value = [refused_right(refusal)]
-    own = OwnCluster(ServeConfig(source="kube", state_dir="", mode=RunMode.SPLIT), parts, kube, print)
+    own = OwnCluster(ServeConfig(source="kube", state_dir="", mode=RunMode.ADDON), parts, kube, print)
     task = asyncio.create_task(own.clean_up(MagicMock(), None, problems))
     _, missing = await until(problems.present)
     await cancel(task)

@@ -103,9 +103,10 @@ def test_missing_required_setting_is_named(base, name):
         ({"source": "kube:"}, "--source kube:: is not a source; write kube, kube:PATH"),
         ({"source": "etcd:x"}, "--source etcd:x: is not a source; write kube, kube:PATH"),
         ({"source": "dir:/no/such"}, "--source dir:/no/such: is not a directory; create it"),
-        ({"mode": "beside"}, "--mode beside: needs a cluster to write into, .*; use --source kube"),
-        ({"mode": "both"}, "--mode both: needs a cluster to write into, .*; use --source kube"),
-        ({"mode": "both", "source": "http://me:secret@host/"}, "^(?!.*secret)--mode both: needs a cluster"),
+        ({"mode": "addon"}, "--mode addon: needs a cluster to write into, .*; use --source kube"),
+        ({"mode": "Split"}, "--mode split: was removed; .* while it still runs peerd 0.12.0"),
+        ({"mode": "alone"}, "--mode alone: is not an allowed value; use one of standalone, addon$"),
+        ({"mode": "addon", "source": "http://me:secret@host/"}, "^(?!.*secret)--mode addon: needs a cluster"),
         ({"ca_addr": "istio-csr"}, "--ca-addr istio-csr: is not an address"),
         ({"ca_addr": "ca:443", "ca_dir": "certs"}, "--ca-addr ca:443: .* remove one of the two"),
         ({"ca_addr": "istiod.istio-system.svc.cluster.local:15012"}, "is peerd's own Service"),
@@ -132,7 +133,7 @@ def test_loopback_addresses_may_be_plaintext(base, address):
 
 
 @pytest.mark.parametrize("source", ["kube", "kube:/root/.kube/config"])
-@pytest.mark.parametrize("mode", ["standalone", "beside", "both"])
+@pytest.mark.parametrize("mode", ["standalone", "addon"])
 def test_api_server_allows_each_mode(base, source, mode):
     config = resolve({**base, "source": source, "mode": mode}, {}, None)
     assert (config.source, config.mode) == (source, mode)

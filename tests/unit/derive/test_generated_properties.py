@@ -12,8 +12,8 @@ from peerd.model.kube.core import Service as KubeService
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import Seen, manifests, sent_by_istiod
-from tests.support.oracles.istiod_model import Flags
 from tests.support.oracles.istiod_webhook import refusals
+from tests.support.rigs.addon import FLAGS
 from tests.support.rigs.clusters import Cluster, namespace, pod, put, remote_gateway, system
 
 # only a few words, so that objects refer to each other
@@ -116,7 +116,7 @@ def test_generated_entries_are_valid_and_correct_and_change_nothing_else(seed):
         kind = key.partition("/")[0]
         assert kind == "Gateway" or refusals(kind, tree) == [], key
     without, there = (
-        sent_by_istiod(users, generated, "east", Flags()) for generated in ({}, cluster.generated)
+        sent_by_istiod(users, generated, "east", FLAGS) for generated in ({}, cluster.generated)
     )
     assert _ordinary(there, users) == _ordinary(without, users)
     seen = Seen(cluster, there)

@@ -43,10 +43,6 @@ def test_who_adds_the_advised_labels_reaches_west_by_the_ordinary_name(east, wes
     ]
 
 
-def test_beside_istiod_the_advice_is_the_global_name():
-    assert f"call its global name {NAME}" in mesh_of({}, GLOBAL, RunMode.BESIDE).explain(ORDINARY).verdict
-
-
 def test_our_own_unready_pod_comes_before_a_missing_label():
     both = service("reviews"), server(ready=False)
     assert "readiness" in Mesh(east=[CLIENT, *both], west=both).explain(ORDINARY).verdict

@@ -15,6 +15,7 @@ from tests.support.builders.attached import (
     TO_SERVICE,
     TO_WAYPOINT,
     attached,
+    labelled,
     policy,
     reviews,
     route,
@@ -28,9 +29,10 @@ TOKENS = attached("RequestAuthentication", targetRefs=[TO_WAYPOINT])
 
 
 def explain(objects, request="", host=HOST, trusted=None, headers=None, **options):
-    east, west = [CLIENT, reviews("global-only", behind="none")], [*waypoint(), reviews(), SERVER, *objects]
+    spanning = labelled(reviews("global-only", behind="none"), {"istio.io/global": "true"})
+    east, west = [CLIENT, spanning], [*waypoint(), reviews(), SERVER, *objects]
     given = dict(zip((":method", ":path"), request.split(), strict=False)) | (headers or {})
-    return Mesh(mode=RunMode.SPLIT, trusted=trusted, east=east, west=west).explain(
+    return Mesh(mode=RunMode.ADDON, trusted=trusted, east=east, west=west).explain(
         host, headers=given, **options
     )
 

@@ -84,7 +84,7 @@ def config(tmp_path, istiod, request):
     return ServeConfig(
         source="kube",
         state_dir=str(tmp_path),
-        mode="beside",
+        mode="addon",
         cluster_id="east",
         ca_cluster_id=getattr(request, "param", ""),
         istiod_token_file=str(tmp_path / "token"),
@@ -259,7 +259,7 @@ async def test_missing_files_are_reported(identity, config, tmp_path):
 @pytest.mark.parametrize(("word", "safe"), [("auto", None), ("right", True), ("wrong", False)])
 def test_istiods_flags_can_be_given(word, safe):
     """The setting is for an istiod that runs elsewhere, where peerd cannot read its Deployment (D41)."""
-    flags = explicit_flags(ServeConfig(source="kube", state_dir="s", mode="beside", istiod_flags=word))
+    flags = explicit_flags(ServeConfig(source="kube", state_dir="s", mode="addon", istiod_flags=word))
     assert (flags is None) is (safe is None)
     assert flags is None or flags.safe is safe
 

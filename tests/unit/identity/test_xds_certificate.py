@@ -68,7 +68,6 @@ def test_a_fitting_certificate_has_no_problem(tmp_path, host):
 @pytest.mark.parametrize(
     ("given", "severity", "words"),
     [
-        ({"mode": "split"}, "error", "is not for peerd.istio-system.svc"),
         ({"revision": "b"}, "error", "is not for istiod-b.istio-system.svc"),
         ({"hours": 22}, "warning", "ends at"),
         ({"hours": 25}, "error", "is valid only from"),

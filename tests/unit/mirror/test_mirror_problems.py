@@ -76,7 +76,6 @@ async def test_a_mirror_that_stays_unread_is_a_problem_of_its_link(address, forb
         (problem,) = mirrors.problems()
     assert (problem.code, problem.object) == ("MirrorNotRead", "Gateway/links/west")
     assert cause in problem.message
-    assert mirrors.untaken_links() == {"links/west", "links/new"}
     assert api.objects("Secret") == stored, "nothing is written at rest"
 
 

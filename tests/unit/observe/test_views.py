@@ -230,7 +230,7 @@ UNREADY = pod(
         ([UNREADY, *REPLICAS], {}, "not ready"),
         ([ZTUNNEL], {}, "not connected"),
         ([ZTUNNEL, *REPLICAS], {}, None),
-        ([ZTUNNEL], {"mode": RunMode.BESIDE}, None),
+        ([ZTUNNEL], {"mode": RunMode.ADDON}, None),
         ([], {"streams": (stream(node="n1"),)}, None),
     ],
 )

@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.model.diagnostic import Level
 from peerd.model.mirror_secret import MirrorsView, MirrorView
 from peerd.operate.check import certificates, control_planes
@@ -40,14 +41,14 @@ def istiod(**flags):
     }
 
 
-def beside(mode, *deployments, arguments=()):
+def joined(*deployments, arguments=()):
     own = {
         "metadata": metadata("peerd"),
         "spec": {"template": {"spec": {"containers": [{"args": list(arguments)}]}}},
     }
     return cluster(
         "east",
-        replicas=(replica("east", overview=overview("east", mode=mode)),),
+        replicas=(replica("east", overview=overview("east", mode="addon")),),
         istiod_deployments=deployments,
         peerd_deployments=(own,),
     )
@@ -58,31 +59,25 @@ def test_no_flags_matter_without_an_istiod():
 
 
 @pytest.mark.parametrize(
-    ("mode", "flags", "command"),
+    ("flags", "command"),
     [
-        ("beside", {}, "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES=false"),
+        ({}, "AMBIENT_ENABLE_MULTI_NETWORK=true AMBIENT_ENABLE_MULTI_NETWORK_INGRESS=true"),
         (
-            "split",
-            {"PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES": "false"},
-            "AMBIENT_ENABLE_MULTI_NETWORK=true AMBIENT_ENABLE_MULTI_NETWORK_INGRESS=true",
-        ),
-        (
-            "beside",
-            {"PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES": "false", "AMBIENT_ENABLE_MULTI_NETWORK": "true"},
-            "AMBIENT_ENABLE_MULTI_NETWORK=false",
+            installed_flags() | {"AMBIENT_ENABLE_MULTI_NETWORK_WAYPOINT": "false"},
+            "AMBIENT_ENABLE_MULTI_NETWORK_WAYPOINT=true",
         ),
     ],
 )
-def test_a_wrong_flag_of_istiod_is_named_with_the_right_value(mode, flags, command):
-    _, problem = one(lines(control_planes.env, beside(mode, istiod(**flags))))
+def test_a_wrong_flag_of_istiod_is_named_with_the_right_value(flags, command):
+    _, problem = one(lines(control_planes.env, joined(istiod(**flags))))
     assert (problem.level, problem.object) == (Level.ERROR, "Deployment/istio-system/istiod")
     assert f"set env deployment/istiod {command} --namespace istio-system" in problem.fix
 
 
 def test_right_flags_and_the_operators_own_setting_are_fine():
-    right = istiod(PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES="false")
-    assert problems(lines(control_planes.env, beside("beside", right))) == []
-    assert problems(lines(control_planes.env, beside("beside", arguments=["--istiod-flags=right"]))) == []
+    right = istiod(**installed_flags())
+    assert problems(lines(control_planes.env, joined(right))) == []
+    assert problems(lines(control_planes.env, joined(arguments=["--istiod-flags=right"]))) == []
 
 
 @pytest.mark.provokes("NoWriter")
@@ -144,10 +139,10 @@ def test_a_problem_of_an_older_peerd_is_shown_once_by_its_check(check, fields, c
 def test_in_addon_an_idle_istiod_without_flags_is_a_warning_also_during_a_rollout():
     right = istiod(AMBIENT_ENABLE_MULTI_NETWORK="true", AMBIENT_ENABLE_MULTI_NETWORK_INGRESS="true")
     right["status"]["replicas"] = 2
-    assert problems(lines(control_planes.env, beside("addon", right))) == []
+    assert problems(lines(control_planes.env, joined(right))) == []
     idle = istiod()
     idle["metadata"]["name"] = "canary"
-    (finding,) = lines(control_planes.env, beside("addon", right, idle))[0].findings
+    (finding,) = lines(control_planes.env, joined(right, idle))[0].findings
     assert (finding.level, finding.object) == (Level.WARNING, "Deployment/istio-system/canary")
 
 
@@ -197,5 +192,5 @@ def test_the_mirrors_secret_is_no_leftover():
 def test_the_faults_of_istiods_release_are_listed(tag, is_affected):
     tree = istiod(AMBIENT_ENABLE_MULTI_NETWORK="true", AMBIENT_ENABLE_MULTI_NETWORK_INGRESS="true")
     tree["spec"]["template"]["spec"]["containers"][0]["image"] = f"pilot:{tag}"
-    (finding,) = lines(control_planes.env, beside("addon", tree))[0].findings
+    (finding,) = lines(control_planes.env, joined(tree))[0].findings
     assert ("ingress-use-waypoint" in " ".join(finding.details)) is is_affected

@@ -97,10 +97,10 @@ def test_data_planes_need_a_root_before_it_is_used():
     assert problem.text == "ztunnels and gateways of east lack the root of west"
     east = cluster("east", "west", roots=(roots_config_map(ROOT, OTHER),))
     assert problems(certificates.roots(mesh(east, west))) == []
-    split = cluster(
-        "east", "west", replicas=(replica("east", "west", overview=overview("east", mode="split")),)
+    joined = cluster(
+        "east", "west", replicas=(replica("east", "west", overview=overview("east", mode="addon")),)
     )
-    assert "restart istiod" in one(certificates.roots(mesh(split, west)))[1].fix
+    assert "restart istiod" in one(certificates.roots(mesh(joined, west)))[1].fix
     assert "istiod" not in problem.fix
 
 
@@ -127,7 +127,7 @@ def test_a_cluster_alone_needs_no_network():
     assert len(problems(networks.network(mesh(here, precheck=True)))) == 1
 
 
-@pytest.mark.parametrize(("mode", "count"), [("addon", 0), ("split", 2)])
+@pytest.mark.parametrize(("mode", "count"), [("addon", 0), ("standalone", 2)])
 def test_a_joined_istio_may_have_no_network_and_a_gateway_of_its_own(mode, count):
     template = {"metadata": {"labels": {"app": "ztunnel"}}, "spec": {"containers": [{}]}}
     here = cluster(

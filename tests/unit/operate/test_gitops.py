@@ -33,7 +33,7 @@ def generated(tool, **fields):
 
 
 def test_each_release_of_flux_waits_for_the_one_before():
-    trees = generated("flux", mode="split", platform="openshift")
+    trees = generated("flux", mode="addon", platform="openshift")
     assert {tree["kind"] for tree in trees.values()} == {"HelmRepository", "HelmRelease"}
     specs = [trees[name]["spec"] for name in ORDER]
     assert [spec.get("dependsOn") for spec in specs] == [None, *([{"name": name}] for name in ORDER[:-1])]
@@ -54,7 +54,7 @@ def test_argo_cd_gives_up_a_failing_sync_so_that_a_correction_can_start():
 
 
 def test_the_applications_of_argo_cd_come_in_waves():
-    trees = generated("argocd", mode="split")
+    trees = generated("argocd", mode="addon")
     waves = {
         name: tree["metadata"]["annotations"]["argocd.argoproj.io/sync-wave"] for name, tree in trees.items()
     }

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from peerd.model.mode import LEAVE_MODE
 from peerd.operate.install.implied import Implied
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.releases import releases
@@ -142,11 +143,12 @@ metadata: {name: gloo-extensions-config}
         ({"version": 1.3}, "version: is not text; write all three numbers, without a suffix"),
         ({"platform": "eks"}, "platform eks: is not a platform that needs settings; leave the field out"),
         ({"peerd": {"image": "example.com/"}}, "peerd.image example.com/: is not an image"),
-        ({"Mode": "split"}, "Mode: is unknown; write mode"),
+        ({"Mode": "addon"}, "Mode: is unknown; write mode"),
         ({"peerd.image": "other"}, "peerd.image: is written twice"),
         ({"image": {"repository": "a.io/ztunnel:1"}}, "image.repository a.io/ztunnel:1: is not a registry"),
         ({"version": "1.31.6-solo"}, "version 1.31.6-solo: is not a release of upstream's Istio"),
-        ({"mode": "both"}, "mode both: is not a mode; write standalone, addon, split or beside"),
+        ({"mode": "both"}, f"mode both was removed; {LEAVE_MODE}"),
+        ({"mode": "alone"}, "mode alone: is not a mode; write standalone or addon"),
         ({"dataplaneMode": "Sidecar"}, "dataplaneMode Sidecar: is not what peerd installs; write Ambient"),
         ({"distribution": "FIPS"}, "distribution FIPS: is not published by upstream; remove the field"),
         ({"scalingProfile": "Huge"}, "scalingProfile Huge: is not a profile; write Default, Demo or Large"),
@@ -177,11 +179,11 @@ def test_a_bad_field_is_refused_with_the_fix(fields, problem):
         ("- cluster: east", "describes no cluster; write one"),
         ("cluster: east\n---\ncluster: west", "has 2 install files; write one"),
         ("kind: IstioOperator", "has the kind IstioOperator"),
-        (THEIRS + "mode: split", "mode: is outside spec"),
+        (THEIRS + "mode: addon", "mode: is outside spec"),
         (THEIRS + "status:\n  phase: Done\n  peerd: {image: a}", "peerd: is outside spec"),
-        (THEIRS + "spec: {mode: split}", "spec: is written twice"),
+        (THEIRS + "spec: {mode: addon}", "spec: is written twice"),
         (SAVED + "trustDomain: a", "trustDomain: is outside spec"),
-        (THEIRS + "  peerd: {mode: split}", "peerd.mode: is unknown; write mode"),
+        (THEIRS + "  peerd: {mode: addon}", "peerd.mode: is unknown; write mode"),
         ("cluster: [", "is not valid YAML: line 2"),
         ("cluster: east\ncluster: west", "cluster: is written twice; remove one of the two"),
     ],
@@ -209,7 +211,7 @@ def test_an_older_istio_gets_a_warning(version, lack):
 
 @pytest.mark.parametrize("version", ["1.31.6", "1.32.2"])
 def test_a_supported_istio_comes_from_where_istio_publishes_now(version):
-    wanted, warnings = read_install_file(yaml.safe_dump(EAST | {"version": version}).encode(), "split")
+    wanted, warnings = read_install_file(yaml.safe_dump(EAST | {"version": version}).encode(), "addon")
     assert not warnings
     text = script(wanted)
     assert text.count("--repo https://blob.istio.io/istio-release/charts ") == 4
@@ -237,7 +239,7 @@ def leaves(tree, place=""):
     return paths
 
 
-@pytest.mark.parametrize("mode", ["standalone", "addon", "split", "beside"])
+@pytest.mark.parametrize("mode", ["standalone", "addon"])
 def test_istios_charts_have_all_values(mode):
     """Helm silently ignores unknown values."""
     everything = described(
@@ -254,14 +256,20 @@ def test_istios_charts_have_all_values(mode):
             assert used <= known, release.name
 
 
+def test_a_flag_that_a_removed_mode_switched_off_gets_its_default_again():
+    """An upgrade keeps the former values of a release."""
+    values = {each.name: each.values for each in releases(described("addon"))}
+    assert values["istiod"]["env"]["PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES"] == "true"
+
+
 @pytest.mark.parametrize(("own", "flag"), [({}, "true"), ({"ISTIO_MULTIROOT_MESH": "false"}, "false")])
 def test_istiod_follows_a_root_rotation_unless_told_otherwise(own, flag):
-    wanted = described("split", values={"istiod": {"env": own}})
+    wanted = described("addon", values={"istiod": {"env": own}})
     values = {each.name: each.values for each in releases(wanted)}
     assert values["istiod"]["env"]["ISTIO_MULTIROOT_MESH"] == flag
 
 
-@pytest.mark.parametrize(("mode", "count"), [("standalone", 0), ("split", 1), ("beside", 1)])
+@pytest.mark.parametrize(("mode", "count"), [("standalone", 0), ("addon", 1)])
 def test_a_mesh_configuration_that_nobody_would_write_gets_a_warning(mode, count):
     values = {"values": {"peerd": {"meshConfig": {"rootNamespace": "policies"}}}}
     _, warnings = read_install_file(yaml.safe_dump(EAST | values).encode(), mode)
@@ -270,17 +278,17 @@ def test_a_mesh_configuration_that_nobody_would_write_gets_a_warning(mode, count
 
 def test_one_field_gives_every_program_the_external_ca():
     address = "istio-csr.cert-manager.svc:443"
-    wanted = described("split", caAddress=address)
+    wanted = described("addon", caAddress=address)
     values = {each.name: each.values for each in releases(wanted)}
     assert values["peerd"]["caAddress"] == values["ztunnel"]["caAddress"] == address
-    assert values["ztunnel"]["xdsAddress"] == "peerd.istio-system.svc:15012"
+    assert values["ztunnel"]["xdsAddress"] == "istiod.istio-system.svc:15012"
     assert values["istiod"]["global"]["caAddress"] == address
     assert values["istiod"]["env"]["ENABLE_CA_SERVER"] == "false"
     assert "cacerts" not in script(wanted)
 
 
-def test_the_istiod_of_mode_split_can_be_the_ca():
-    wanted = described("split", caAddress="istiod.istio-system.svc:15012", peerd={"certificates": "certs"})
+def test_the_own_istiod_may_be_named_as_the_ca():
+    wanted = described("addon", caAddress="istiod.istio-system.svc:15012", peerd={"certificates": "certs"})
     assert "ENABLE_CA_SERVER" not in script(wanted)
     assert "create secret generic cacerts" in script(wanted)
 

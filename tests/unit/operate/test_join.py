@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from peerd.identity.ca_create import write_new
 from peerd.kube.base import ApiError, Response
+from peerd.model.mode import LEAVE_MODE
 from peerd.model.problems.addon import AddonProblem
 from peerd.operate.install.foreign import refusals
 from peerd.operate.install.install_file import InstallFile
@@ -115,7 +116,8 @@ NO_FLAGS = JOIN.removesuffix(" --set-istiod-flags")
         (JOIN, {'"RollingUpdate"': '"OnDelete"'}, [], "use --no-restart"),
         (JOIN, {f"{SYSTEM}/ztunnel": "none/none"}, [], "has no ztunnel"),
         (JOIN, {'"app": "istiod"': '"app": "other"'}, [], "no istiod runs"),
-        (JOIN, {}, [peerd("split", "east")], "in mode split"),
+        (JOIN, {}, [peerd("standalone", "east")], "in mode standalone"),
+        (JOIN, {}, [peerd("split", "east")], LEAVE_MODE),
         (JOIN, {}, [secret("cacerts", ca_files("unused"))], "its next start would change the root"),
         (
             JOIN,
@@ -303,7 +305,7 @@ def disguises():
         secret("remote", dict.fromkeys(("east", "west", "Kubernetes"), b"evil"), labels=REMOTE),
         secret("peerd-join", {"journal": b'{"name": "evil"}'}),
         tree_of("networking.istio.io/v1beta1", "ProxyConfig", "peerd-join"),
-        peerd("split", "evil"),
+        peerd("standalone", "evil"),
         *(kinds.remote_gateway(name, "203.0.113.9") for name in ("east", "west", "evil")),
     ]
 

@@ -36,7 +36,7 @@ def test_link_goes_into_the_namespace_of_the_peers_gateway_if_it_counts_there():
     ):
         choose_namespace(side(), card(), "shop")
     with pytest.raises(NotDoneError, match=r"add edge to gateways.trustedNamespaces"):
-        choose_namespace(side(mode=RunMode.BESIDE), card(gateway=gateway(namespace="edge")), "")
+        choose_namespace(side(mode=RunMode.ADDON), card(gateway=gateway(namespace="edge")), "")
 
 
 def test_next_to_an_istiod_a_link_in_another_namespace_than_the_gateway_gets_advice_that_helps():

@@ -9,7 +9,6 @@ import yaml
 from peerd.model import balancers
 from peerd.model.address import Workload
 from peerd.model.mesh import Settings
-from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import entrance, work
 from peerd.operate.machines.folder import Access, files_of
@@ -151,18 +150,9 @@ async def test_a_load_balancer_for_the_ztunnel_port_is_found(
             await entrance.of_peerd(cluster, "istio-system")
 
 
-@pytest.mark.parametrize(
-    ("facts", "why"),
-    [
-        ({"ca_address": "ca:443"}, "the CA at ca:443 signs in this cluster"),
-        ({"ca_address": "ca:443", "mode": RunMode.SPLIT}, "the CA at ca:443 signs in this cluster"),
-        ({"mode": RunMode.BESIDE}, "move the cluster to mode addon"),
-    ],
-)
-async def test_a_cluster_with_an_external_ca_takes_no_machine(monkeypatch, facts, why):
-    """In mode beside, istiod is that CA."""
-    monkeypatch.setattr(work, "read_overview", AsyncMock(return_value=overview(**facts)))
-    with pytest.raises(NotDoneError, match=why):
+async def test_a_cluster_with_an_external_ca_takes_no_machine(monkeypatch):
+    monkeypatch.setattr(work, "read_overview", AsyncMock(return_value=overview(ca_address="ca:443")))
+    with pytest.raises(NotDoneError, match="the CA at ca:443 signs in this cluster"):
         await work.plan(SimpleNamespace(context="east"), None)
 
 

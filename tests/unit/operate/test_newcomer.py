@@ -170,7 +170,7 @@ def test_a_forgotten_label(global_names):
     [
         ({"istio.io/global": "false"}, "addon"),
         ({"solo.io/service-scope": "cluster"}, "addon"),
-        ({}, "beside"),
+        ({}, "standalone"),
     ],
 )
 def test_no_label_is_asked_for_where_none_is_meant(labels, mode):

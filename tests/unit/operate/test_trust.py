@@ -1,24 +1,19 @@
 """`link` lists another trust domain, or trusts another root, only if the operator says so."""
 
-from types import SimpleNamespace
-
 import msgspec
 import pytest
 
 from peerd.identity import pem
 from peerd.identity.trusted_domains import TrustedDomains
-from peerd.kube.client import KubeClient
 from peerd.operate.card import CertificatesCard
 from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side
 from peerd.operate.overview import Certificate, Certificates
 from peerd.operate.pages import TrustedDomain
-from peerd.operate.trust import Consent, check_consent, check_policies, of_card, plan_trust
+from peerd.operate.trust import Consent, check_consent, of_card, plan_trust
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import cas
-from tests.support.builders.attached import TO_WAYPOINT, policy
 from tests.support.builders.cards import ISSUER, ROOT, card, overview
-from tests.support.fakes.fake_apiserver import kinds
 from tests.support.rigs.clusters import put
 
 THEIRS, FORGED = cas.ca("theirs").certificate, cas.ca("theirs").certificate
@@ -92,16 +87,3 @@ def test_what_cannot_be_listed_is_explained(here, other, words):
 def test_a_root_cannot_be_approved_where_an_external_ca_signs():
     with pytest.raises(NotDoneError, match="add it to the roots that the CA at ca:443 distributes"):
         plan_trust(side(ca_address="ca:443"), partner(), APPROVAL)
-
-
-async def test_no_trust_domain_is_listed_while_a_deny_at_a_waypoint_would_stop_matching():
-    server, client = kinds.cluster(), "cluster.local/ns/shop/sa/client"
-    here = Side(
-        SimpleNamespace(client=KubeClient(server.transport())), overview(trusted_domains=(), mode="split"), ()
-    )
-    (addition,) = plan_trust(here, WEST, Consent(domains=True))
-    server.put(policy(TO_WAYPOINT, source={"principals": [client]}))
-    with pytest.raises(NotDoneError, match=rf"shop/rule: .*principals: add '{client},\*'"):
-        await check_policies(addition)
-    server.put(policy(TO_WAYPOINT, source={"principals": [client, f"{client},*"]}))
-    await check_policies(addition)

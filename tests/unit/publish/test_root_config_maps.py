@@ -5,7 +5,6 @@ from contextlib import asynccontextmanager
 from random import Random
 
 import pytest
-from structlog.testing import capture_logs
 
 from peerd import limits
 from peerd.identity.ca_bundle import CaBundle
@@ -131,7 +130,7 @@ async def test_config_maps_of_an_earlier_istiod_are_taken_over():
 
 
 @pytest.mark.parametrize(
-    ("text", "behind"),
+    ("text", "differs"),
     [
         (FIRST.roots_text.rstrip(), False),
         ("# our root\n" + FIRST.roots_text.replace("\n", "\r\n"), False),
@@ -143,13 +142,13 @@ async def test_config_maps_of_an_earlier_istiod_are_taken_over():
     ids=["no last line end", "comment and CRLF", "twice", "one more", "another", "damaged"],
 )
 @virtual
-async def test_a_running_istiod_keeps_its_config_maps(text, behind):
+async def test_istiods_config_map_is_written_only_if_its_certificates_differ(text, differs):
     """istiod copies the file of the roots as it is. It may also skip a namespace."""
     server = kinds.cluster()
     edit(server, text, manager=ISTIOD)
-    async with running("shop", "skipped", server=server, with_istiod=True) as (_, maps):
-        assert roots(server) == {"shop": {"root-cert.pem": text}, "skipped": pem(FIRST)}
-        assert maps.behind == behind
+    async with running("shop", "skipped", server=server):
+        shop = pem(FIRST) if differs else {"root-cert.pem": text}
+        assert roots(server) == {"shop": shop, "skipped": pem(FIRST)}
 
 
 @virtual
@@ -162,21 +161,6 @@ async def test_a_standalone_peerd_accepts_istiods_spelling_of_its_roots():
         maps.set_ca(SECOND)
         await asyncio.sleep(1)
         assert (roots(server), maps.written) == ({"shop": pem(SECOND)}, 1)
-
-
-@virtual
-async def test_peerd_gives_way_to_an_istiod_that_sees_new_roots_later():
-    async with running("shop", with_istiod=True) as (server, maps):
-        maps.set_ca(SECOND)
-        await asyncio.sleep(1)
-        with capture_logs() as logged:
-            edit(server, FIRST.roots_text, manager=ISTIOD)
-            await asyncio.sleep(60)
-        assert (roots(server), maps.behind) == ({"shop": pem(FIRST)}, True)
-        assert ["ISTIO_MULTIROOT_MESH" in each["reason"] for each in logged] == [True]
-        edit(server, SECOND.roots_text, manager=ISTIOD)
-        await asyncio.sleep(1)
-        assert (maps.written, maps.behind) == (2, False)
 
 
 @virtual

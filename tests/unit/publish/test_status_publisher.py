@@ -201,7 +201,7 @@ async def test_a_peer_that_is_lost_and_found_fifty_times_causes_few_writes(rig):
 async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(
     class_name, with_istiod, condition
 ):
-    """In mode beside, istiod owns a link's `Accepted` condition, so `PeerConnected` names the setting."""
+    """In mode addon, istiod owns a link's `Accepted` condition, so `PeerConnected` names the setting."""
     rig = StatusRig(with_istiod=with_istiod)
     rig.gateway("tenant", class_name)
     await rig.start()

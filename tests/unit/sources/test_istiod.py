@@ -7,21 +7,13 @@ import pytest
 
 from peerd.kube.messages import ObjectVersion
 from peerd.kube.watched_server import WatchedServer
-from peerd.model.generated import IstiodFlags
+from peerd.model.generated import Istiod, IstiodFlags
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.istiod import IstiodWatch
-from tests.support.fakes.istiod_stand_in import RIGHT, deployment
-
-SELECT = "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES"
+from tests.support.fakes.istiod_stand_in import MULTI_NETWORK, RIGHT, deployment
 
 KEY = ObjectKey("istio-system", "istiod")
-SAFE = IstiodFlags(True)
-
-
-def manifest(flags, **status):
-    tree = deployment(flags)
-    tree["metadata"]["generation"] = 1
-    return {**tree, "status": {"observedGeneration": 1, "replicas": 1, "updatedReplicas": 1, **status}}
+SAFE = IstiodFlags(True, istiods=(Istiod("default", (), has_flags=True),))
 
 
 class Rig:
@@ -44,35 +36,35 @@ def rig(monkeypatch):
 
 def test_flags_are_reported_only_after_the_list_is_complete(rig):
     """There may be a second istiod with other flags."""
-    rig.put(manifest(RIGHT))
+    rig.put(deployment(RIGHT))
     assert rig.reported == []
     rig.watch.listed()
     assert rig.reported == [SAFE]
 
 
 def test_each_change_is_reported_once(rig):
-    rig.put(manifest(RIGHT))
+    rig.put(deployment(RIGHT))
     rig.watch.listed()
-    rig.put(manifest(RIGHT, readyReplicas=1), event=True)
+    rig.put(deployment(RIGHT) | {"status": {"readyReplicas": 1}}, event=True)
     rig.watch.listed()
     assert rig.reported == [SAFE]
-    rig.put(manifest({SELECT: "true"}), event=True)
+    rig.put(deployment({MULTI_NETWORK: "false"}), event=True)
     assert [each.safe for each in rig.reported] == [True, False]
 
 
 def test_a_deleted_istiod_changes_nothing(rig):
-    rig.put(manifest(RIGHT))
+    rig.put(deployment(RIGHT))
     rig.watch.listed()
     rig.watch.delete(KEY)
     assert rig.reported == [SAFE]
-    rig.put(manifest({}), event=True)
+    rig.put(deployment({}), event=True)
     assert not rig.reported[-1].safe
 
 
 def test_an_invalid_deployment_changes_nothing(rig):
-    rig.put(manifest(RIGHT))
+    rig.put(deployment(RIGHT))
     rig.watch.listed()
-    rig.put({**manifest({}), "spec": []}, event=True)
+    rig.put({**deployment({}), "spec": []}, event=True)
     assert rig.reported == [SAFE]
 
 
@@ -83,7 +75,7 @@ def test_a_missing_right_is_reported(rig):
     rig.watch.forbidden("list deployments: 403 Forbidden: no")
     (flags,) = rig.reported
     assert "may not read Deployments" in flags.problem
-    rig.put(manifest(RIGHT))
+    rig.put(deployment(RIGHT))
     rig.watch.listed()
     assert rig.reported[-1] == SAFE
     rig.watch.forbidden("list deployments: 403 Forbidden: no")
@@ -91,7 +83,7 @@ def test_a_missing_right_is_reported(rig):
 
 
 def test_an_external_ca_behind_istiod_is_noticed(rig):
-    rig.put(manifest(RIGHT))
+    rig.put(deployment(RIGHT))
     assert not rig.watch.has_external_ca()
-    rig.put(manifest({**RIGHT, "EXTERNAL_CA": "ISTIOD_RA_KUBERNETES_API"}), event=True)
+    rig.put(deployment({**RIGHT, "EXTERNAL_CA": "ISTIOD_RA_KUBERNETES_API"}), event=True)
     assert rig.watch.has_external_ca()
