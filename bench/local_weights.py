@@ -18,7 +18,7 @@ from bench.figures import Figures
 from bench.spreading import resident_mib
 from tests.support.apiserver import ApiServer
 from tests.support.builders import kube_objects
-from tests.support.oracles.beside import manifests
+from tests.support.oracles.through_istiod import manifests
 from tests.support.rigs.addon import BY_RULE, HTTP, IN_MESH, Addon, routed
 from tests.support.rigs.bare_istiod import Istiod, ServedMirrors, create, system, with_slice
 from tests.support.rigs.clusters import Cluster, put, put_all

@@ -11,9 +11,6 @@ class RunMode(StrEnum):
 
     STANDALONE = "standalone"
     ADDON = "addon"
-    SPLIT = "split"
-    BESIDE = "beside"
-    BOTH = "both"  # while ztunnels migrate between istiod and peerd
     NO_API_SERVER = "no-api-server"  # only in derivation: standalone, with no cluster to write into
 
     @property
@@ -23,7 +20,7 @@ class RunMode(StrEnum):
     @property
     def has_istiod(self) -> bool:
         """Whether an istiod serves all proxies, signs certificates and reads the mirrors of peers."""
-        return self not in {RunMode.STANDALONE, RunMode.NO_API_SERVER}
+        return self is RunMode.ADDON
 
 
 def refusal_of_removed(mode: object) -> str:

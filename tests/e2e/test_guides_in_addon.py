@@ -14,8 +14,8 @@ from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace
 from tests.support.fakes.istiod_stand_in import Istiod
 from tests.support.fakes.mirror_reader import MirrorReader
 from tests.support.rigs.addon import IN_MESH, PROFILE
-from tests.support.rigs.beside_cluster import BesideCluster
 from tests.support.rigs.documented import commands, run_in_bash
+from tests.support.rigs.istiod_cluster import IstiodCluster
 from tests.support.rigs.mirroring import Mirroring, grant
 from tests.support.rigs.operated import write_kubeconfig
 from tests.support.waiting import background, until
@@ -28,7 +28,7 @@ async def _prepared(stack, name, api, root, issuer):
     api.admin.create(namespace(SYSTEM))
     api.admin.create(namespace("shop", IN_MESH))
     api.admin.create(kube_object("ConfigMap", "istio", SYSTEM, data={"mesh": PROFILE}))
-    cluster = BesideCluster(name, api, root / name, issuer)
+    cluster = IstiodCluster(name, api, root / name, issuer)
     cluster.istiod = Istiod(api, root / f"istiod-{name}", issuer, name)
     await cluster.istiod.start(dict(installed_flags()))
     stack.push_async_callback(cluster.istiod.stop)

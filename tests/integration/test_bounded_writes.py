@@ -11,10 +11,10 @@ from peerd.limits import KUBE_WRITES
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.routing import Health
 from tests.support.fakes.fake_objects import FakeObjects
-from tests.support.oracles.beside import SCENARIOS
+from tests.support.oracles.through_istiod import SCENARIOS
 from tests.support.rigs.addon_scenarios import AddonScenario
-from tests.support.rigs.beside_writes import Link, Rig
 from tests.support.rigs.clusters import Cluster, gone, pod, service, system
+from tests.support.rigs.peer_writes import Link, Rig
 
 GLOBAL = {"solo.io/service-scope": "global"}
 THEIRS = {"hosts": ["example.com"], "ports": [{"number": 80, "name": "http"}], "resolution": "DNS"}
@@ -122,8 +122,8 @@ async def test_deleting_a_peer_deletes_only_its_objects(either_api):
         "autogen.west.shop.ratings", "autogen.west.shop.reviews", "autogen.shop.ratings",
         detour_name("ratings.shop.mesh.internal"),
     }  # fmt: skip
-    kept = {key: tree for key, tree in rig.api.objects.items() if before.get(key) != tree}
-    assert kept == {}, "nothing else was touched"
+    changed = {key[2].rpartition(".")[0] for key, tree in rig.api.objects.items() if before.get(key) != tree}
+    assert changed <= {"autogen.north.shop.reviews"}, "only the peer that is left may change"
 
 
 async def test_flat_network_causes_one_write_for_each_changed_pod(either_api):

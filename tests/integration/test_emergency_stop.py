@@ -12,7 +12,7 @@ from peerd.publish.generated_manifests import ref_of
 from peerd.publish.link_manifests import automatic_link
 from tests.support import helm
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
-from tests.support.oracles.beside import manifests
+from tests.support.oracles.through_istiod import manifests
 from tests.support.rigs.addon import BY_RULE, mesh_of, ours, routed
 from tests.support.rigs.documented import commands, run_in_bash
 from tests.support.rigs.routing import HOST, notes, pods

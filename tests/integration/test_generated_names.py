@@ -1,8 +1,8 @@
 """Generated objects on a real API server, for names that are long, invalid or similar (D36)."""
 
 from tests.support.rigs.addon import IN_MESH
-from tests.support.rigs.beside_writes import KINDS, Link, Rig
 from tests.support.rigs.clusters import Cluster, namespace, pod, service, system
+from tests.support.rigs.peer_writes import KINDS, Link, Rig
 
 GLOBAL = {"solo.io/service-scope": "global"}
 LONG, OTHER = "n" * 63, "s" * 63

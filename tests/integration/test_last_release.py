@@ -6,7 +6,7 @@ import pytest
 
 from peerd.publish.conditions import CONNECTED
 from tests.support.builders.kube_objects import GLOBAL
-from tests.support.rigs.beside_cluster import linked
+from tests.support.rigs.istiod_cluster import linked
 from tests.support.rigs.last_release import unpack
 
 REVIEWS, CART = "reviews.shop.mesh.internal", "shop/cart.shop.mesh.internal"

@@ -8,7 +8,7 @@ from peerd.model.address import Workload, ip_text
 from peerd.model.changes import IstiodChange
 from peerd.model.mode import RunMode
 from tests.support.builders.kube_objects import HTTP, namespace, pod, remote_gateway, service
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import BY_RULE, IN_MESH, ORDINARY
 from tests.support.rigs.bare_istiod import (
     Istiod,

@@ -6,7 +6,7 @@ from peerd.model.changes import IstiodChange
 from peerd.model.mode import RunMode
 from tests.support.apiserver import crds
 from tests.support.builders.kube_objects import HTTP, kube_object, namespace, pod, remote_gateway, service
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import BY_RULE, IN_MESH, ORDINARY
 from tests.support.rigs.bare_istiod import (
     Istiod,

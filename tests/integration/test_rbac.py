@@ -1,6 +1,6 @@
 """peerd runs with exactly the rights of manifests/base: it uses each of them, and none is missing.
 
-test_beside.py tests manifests/beside. If peerd needs a new right, add the verb to the manifests. Then
+test_with_istiod.py tests manifests/beside. If peerd needs a new right, add the verb to the manifests. Then
 extend this file with a step that uses the verb.
 """
 
@@ -21,7 +21,7 @@ from tests.support.oracles import rbac
 from tests.support.rigs.gateway_objects import GatewayStory, a_gateway
 from tests.support.rigs.kube_cluster import namespace
 
-# An object that is left over after the mode `beside` was switched off.
+# An object that is left over after mode addon was switched off.
 LEFT_OVER = kube_object(
     "WorkloadEntry",
     "autogen.west.shop.old.0123abcd",

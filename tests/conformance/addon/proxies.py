@@ -6,9 +6,9 @@ from fractions import Fraction
 from peerd.model.address import Locality
 from tests.support.builders.drafts import EAST
 from tests.support.builders.kube_objects import SYSTEM
-from tests.support.oracles.beside import sent_by_istiod
 from tests.support.oracles.istiod_model.destination_rules import by_priority
 from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.oracles.through_istiod import sent_by_istiod
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.addon import FLAGS, mirrors
 from tests.support.rigs.bare_istiod import ServedMirrors

@@ -11,8 +11,8 @@ import yaml
 
 from tests.conformance.addon.shapes import MESH, PEERS, steps
 from tests.support.builders.drafts import EAST
-from tests.support.oracles.beside import sent_by_istiod
 from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.oracles.through_istiod import sent_by_istiod
 from tests.support.rigs.addon import FLAGS, remote_clusters
 from tests.support.rigs.bare_istiod import ServedMirrors, callers, needs_istiod
 from tests.support.rigs.bare_istiod.callers import ZTUNNEL, Answer, AskedIstiod, Question, used

@@ -20,8 +20,8 @@ from tests.support.builders.link_kinds import (
     links_of_kind,
     pods_for,
 )
-from tests.support.oracles.beside import manifests, objects
 from tests.support.oracles.istiod_model.envoys import remote_endpoints
+from tests.support.oracles.through_istiod import manifests, objects
 from tests.support.rigs.addon import istiods_of, mirrors, of_users
 from tests.support.rigs.clusters import AMBIENT_PROFILE, Cluster, config_map, eastwest_gateway, put
 from tests.support.rigs.gateways import ACCOUNT

@@ -19,7 +19,7 @@ from tests.promises.names import promised
 from tests.support.builders.drafts import EAST
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.builders.link_kinds import exports_for, link_name, pods_for
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import routed
 from tests.support.rigs.clusters import Cluster, put_all
 from tests.support.rigs.hop import hop_of_addon

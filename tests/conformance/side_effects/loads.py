@@ -14,8 +14,8 @@ from tests.conformance.side_effects.clusters import Clusters
 from tests.conformance.side_effects.extras import HOSTS, ORDINARY, SUBSETS
 from tests.conformance.side_effects.setups import NUMBERS, parse_pod
 from tests.support.builders.drafts import EAST
-from tests.support.oracles.beside import objects, sent_by_istiod
 from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.oracles.through_istiod import objects, sent_by_istiod
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.addon import FLAGS, mirrors, of_users
 from tests.support.rigs.hop import HOP_IPS, choices

@@ -9,10 +9,10 @@ from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mirror import WEIGHTS_MIRROR
 from tests.simulation.truth import LOCAL, TAKEOVER
 from tests.simulation.user_actions import NAMES
-from tests.support.oracles.beside import allocated
 from tests.support.oracles.istiod_model import istiod as model
 from tests.support.oracles.istiod_model.envoys import Envoys
 from tests.support.oracles.istiod_model.remote_clusters import RemoteCluster
+from tests.support.oracles.through_istiod import allocated
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.addon import FLAGS
 

@@ -10,10 +10,10 @@ from peerd.model.generated import Istiod, IstiodFlags
 from peerd.model.mirror import IDENTITIES
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import route_to
-from tests.support.oracles.beside import SAFE, objects, sent_by_istiod
 from tests.support.oracles.istiod_model import Flags
 from tests.support.oracles.istiod_model.envoys import remote_endpoints
 from tests.support.oracles.istiod_model.remote_clusters import RemoteCluster
+from tests.support.oracles.through_istiod import SAFE, objects, sent_by_istiod
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.clusters import namespace, put, service, sidecar
 from tests.support.rigs.hop import HOP_IPS

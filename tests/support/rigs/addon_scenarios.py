@@ -7,7 +7,7 @@ from peerd.model.changes import IstiodChange, ObjectChange
 from peerd.model.mirror import WEIGHTED
 from peerd.model.mode import RunMode
 from peerd.model.private_networks import PrivateNetwork
-from tests.support.oracles.beside import SAFE, Seen, sent_by_istiod
+from tests.support.oracles.through_istiod import SAFE, Seen, sent_by_istiod
 from tests.support.rigs.addon import FLAGS, IN_MESH, mirrors
 from tests.support.rigs.clusters import config_map, gone, node
 from tests.support.rigs.scenarios import QUESTION, Scenario

@@ -18,7 +18,7 @@ from peerd.observe.page.pages import Pages
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path, PathFacts
 from tests.support.builders.page_facts import NOW, peer, snapshot, stream
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import BY_RULE, IN_MESH
 from tests.support.rigs.clusters import namespace, pod
 from tests.support.rigs.explained import store_of

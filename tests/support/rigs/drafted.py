@@ -10,7 +10,7 @@ from peerd.xds.core.address import address_payload, decode_address
 from tests.support.apiserver import crds
 from tests.support.builders.drafts import EAST, running_gateway
 from tests.support.builders.kube_objects import kube_object
-from tests.support.oracles.beside import SAFE, manifests
+from tests.support.oracles.through_istiod import SAFE, manifests
 from tests.support.rigs.addon import istiods_of, routed
 from tests.support.rigs.clusters import CREATED, Cluster, gone, put, put_all
 from tests.support.rigs.hop import hop_of_addon, seen_by_istiod

@@ -7,7 +7,7 @@ from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.balancer import Balancer
 from tests.support.helm import template
 from tests.support.oracles import rbac
-from tests.support.rigs.beside_cluster import linked
+from tests.support.rigs.istiod_cluster import linked
 from tests.support.rigs.ports import unused_ports
 
 SECRET = kube_object("Secret", "peerd-mirrors", SYSTEM)

@@ -7,8 +7,8 @@ from peerd.model.mode import RunMode
 from peerd.model.pod_groups import wider_selectors
 from tests.support.builders import kube_objects
 from tests.support.builders.attached import attached, labelled
-from tests.support.oracles.beside import objects
 from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.oracles.through_istiod import objects
 from tests.support.rigs import two_waypoints
 from tests.support.rigs.addon import (
     BY_RULE,

@@ -4,7 +4,7 @@ from peerd.model.changes import IstiodChange
 from peerd.model.generated import IstiodFlags
 from peerd.model.keys import BRIDGE
 from peerd.model.mode import RunMode
-from tests.support.oracles.beside import manifests
+from tests.support.oracles.through_istiod import manifests
 from tests.support.rigs.addon import routed
 from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway

@@ -6,7 +6,7 @@ from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.changes import IstiodChange, MirrorSyncChange
 from peerd.model.generated import DetourGateway
 from tests.support.builders.kube_objects import kube_object
-from tests.support.oracles.beside import UNSAFE
+from tests.support.oracles.through_istiod import UNSAFE
 from tests.support.rigs.addon import (
     BY_RULE,
     GUARDED,

@@ -14,7 +14,7 @@ from peerd.model.service_details import DETAILS
 from peerd.publish.service_conditions import FEDERATED, ROUTED, service_conditions
 from peerd.publish.service_news import is_gap
 from tests.support.builders import attached, kube_objects
-from tests.support.oracles.beside import UNSAFE
+from tests.support.oracles.through_istiod import UNSAFE
 from tests.support.rigs.addon import (
     BY_RULE,
     GUARDED,

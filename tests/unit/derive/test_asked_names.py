@@ -10,7 +10,7 @@ from peerd.model.changes import IstiodChange, ObjectChange
 from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, service_payload
 from tests.support.builders import attached, kube_objects
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs import explained
 from tests.support.rigs.addon import BY_RULE, GUARDED, IN_MESH, ORDINARY, mesh_of, ours
 from tests.support.rigs.clusters import Cluster, namespace, put, put_all, system

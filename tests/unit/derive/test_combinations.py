@@ -5,7 +5,7 @@ import pytest
 from peerd.model.changes import IstiodChange
 from peerd.model.keys import BRIDGE, CLUSTER_NAMES, EXPORT_TO
 from peerd.model.mode import RunMode
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.clusters import Cluster, remote_gateway, service, system
 from tests.support.rigs.routing import SERVICE, Mesh, behind_waypoint, reviews, shop, steered
 from tests.unit.derive.builders import GLOBAL, waypoint

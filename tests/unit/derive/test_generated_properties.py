@@ -11,8 +11,8 @@ from peerd.model.generated import GeneratedServiceEntry, IstiodFlags
 from peerd.model.kube.core import Service as KubeService
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.mode import RunMode
-from tests.support.oracles.beside import Seen, manifests, sent_by_istiod
 from tests.support.oracles.istiod_webhook import refusals
+from tests.support.oracles.through_istiod import Seen, manifests, sent_by_istiod
 from tests.support.rigs.addon import FLAGS
 from tests.support.rigs.clusters import Cluster, namespace, pod, put, remote_gateway, system
 

@@ -12,7 +12,7 @@ from peerd.model.routing import Affected
 from peerd.peering.core.resources import decode_federated_service, service_payload
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED, service_conditions
 from tests.support.builders import attached, kube_objects
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs import explained
 from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
 from tests.support.rigs.clusters import Cluster, namespace, put, put_all, service, system

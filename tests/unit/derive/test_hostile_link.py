@@ -28,7 +28,7 @@ from peerd.peering.core.importer import Importer
 from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, PeerIsSelfError
 from tests.support.builders.random_messages import mutate
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import BY_RULE, HTTP, IN_MESH, for_envoys, for_ztunnels
 from tests.support.rigs.clusters import Cluster, gone, namespace, pod, remote_gateway, service, system
 from tests.support.rigs.hop import hop_of_addon

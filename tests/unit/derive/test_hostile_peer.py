@@ -40,7 +40,7 @@ from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, PeerIsSelfError
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.messages import parse_delta_response
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import BY_RULE, for_envoys, for_ztunnels
 from tests.support.rigs.clusters import Cluster, namespace, pod, put, remote_gateway, service, system
 from tests.support.rigs.tenants import gateway_with_hop

@@ -11,7 +11,7 @@ from peerd.model.mirror import WEIGHTED
 from tests.support.builders import kube_objects
 from tests.support.builders.attached import labelled
 from tests.support.builders.drafts import running_gateway
-from tests.support.oracles.beside import manifests
+from tests.support.oracles.through_istiod import manifests
 from tests.support.rigs.addon import BY_RULE, HTTP, mesh_of, ours, routed
 from tests.support.rigs.clusters import put_all
 from tests.support.rigs.routing import HOST, SERVICE, notes, reviews

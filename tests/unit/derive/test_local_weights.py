@@ -18,8 +18,8 @@ from tests.support.builders import kube_objects
 from tests.support.builders.attached import attached, labelled
 from tests.support.builders.drafts import running_gateway
 from tests.support.builders.kube_objects import GLOBAL
-from tests.support.oracles.beside import manifests, objects
 from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.oracles.through_istiod import manifests, objects
 from tests.support.reported import Reported
 from tests.support.rigs.addon import (
     BY_RULE,

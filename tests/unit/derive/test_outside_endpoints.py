@@ -4,8 +4,8 @@ import pytest
 
 from tests.support.builders.databases import DATABASE, DATABASES, ORDINARY_DATABASE, entry, without_selector
 from tests.support.builders.kube_objects import kube_object, service
-from tests.support.oracles.beside import manifests
 from tests.support.oracles.istiod_webhook import refusals
+from tests.support.oracles.through_istiod import manifests
 from tests.support.rigs.addon import for_envoys
 from tests.support.rigs.two_waypoints import GLOBAL, linked, write
 

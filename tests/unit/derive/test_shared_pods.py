@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from peerd.model.changes import IstiodChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
-from tests.support.oracles.beside import SAFE
+from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, IN_MESH
 from tests.support.rigs.clusters import (
     Cluster,

@@ -16,8 +16,8 @@ from tests.support.builders.attached import (
     waypoint,
 )
 from tests.support.builders.kube_objects import service
-from tests.support.oracles.beside import objects
 from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.oracles.through_istiod import objects
 from tests.support.rigs import two_waypoints
 from tests.support.rigs.addon import for_ztunnels, mirrors, of_users
 from tests.support.rigs.clusters import gone

@@ -19,8 +19,8 @@ from tests.support.fakes.istiod_stand_in import (
     short,
 )
 from tests.support.oracles import rbac
-from tests.support.rigs.beside_cluster import linked
 from tests.support.rigs.gateway_objects import GatewayStory, a_gateway
+from tests.support.rigs.istiod_cluster import linked
 from tests.support.rigs.mirroring import grant
 from tests.support.rigs.ports import unused_ports
 
@@ -34,11 +34,12 @@ async def clusters(two_api_servers, tmp_path):
         east.set_mode("addon")
         east.flags += (f"--mirror-addr=127.0.0.1:{unused_ports(1)[0]}",)
         # Peers get a WorkloadEntry only for a name that Envoys may call.
-        east.api.admin.create(kube_object("DestinationRule", "reviews", "shop", spec={"host": HOST}))
+        east.api.admin.create(kube_object("Service", "alias", "shop", spec=ALIAS))
         yield east, west
 
 
 HOST = "reviews.shop.mesh.internal"
+ALIAS = {"type": "ExternalName", "externalName": HOST}
 ENTRY = "ServiceEntry/shop/autogen.shop.reviews"
 ENDPOINTS = "WorkloadEntry/shop/autogen.west.shop.reviews"
 OWN = {"serviceentries", "workloadentries", "deployments", "gatewayclasses/status"}

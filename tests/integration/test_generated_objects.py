@@ -14,7 +14,7 @@ from peerd.publish.generated_manifests import RESOURCES
 from peerd.publish.generated_objects import GeneratedObjects
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.stepping import SteppedTime
-from tests.support.oracles.beside import SCENARIOS, manifests
+from tests.support.oracles.through_istiod import SCENARIOS, manifests
 from tests.support.rigs.addon_scenarios import AddonScenario
 from tests.support.rigs.kube_read import connect
 
@@ -101,7 +101,7 @@ async def test_api_server_holds_what_was_generated(api_server, transport):
         there, wanted = written.there(), manifests(generated)
         assert there.keys() == wanted.keys()
         for key, tree in wanted.items():
-            assert there[key]["metadata"] == tree["metadata"]
+            assert there[key]["metadata"] == {part: each for part, each in tree["metadata"].items() if each}
             assert key.startswith("Gateway/") or there[key]["spec"] == tree["spec"]  # a Gateway gets defaults
     await written.bring({})
     assert written.there() == {}

@@ -2,7 +2,7 @@
 
 from tests.support.builders.kube_objects import GLOBAL
 from tests.support.fakes.istiod_stand_in import generated
-from tests.support.rigs.beside_cluster import linked
+from tests.support.rigs.istiod_cluster import linked
 from tests.support.rigs.mirroring import Mirroring, grant
 
 HOST = "reviews.shop.mesh.internal"

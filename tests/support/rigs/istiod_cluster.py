@@ -13,7 +13,7 @@ from tests.support.rigs.kube_cluster import SYSTEM, KubeCluster, namespace
 from tests.support.waiting import until
 
 
-class BesideCluster(KubeCluster):
+class IstiodCluster(KubeCluster):
     istiod: Istiod
 
     async def until_written(self, *wanted: str):
@@ -33,11 +33,11 @@ class BesideCluster(KubeCluster):
 @asynccontextmanager
 async def linked(
     apis: tuple[ApiServer, ApiServer], root: Path
-) -> AsyncIterator[tuple[BesideCluster, KubeCluster]]:
+) -> AsyncIterator[tuple[IstiodCluster, KubeCluster]]:
     """Yield east, which has an istiod, and west, which exports `reviews`. No peerd runs yet."""
     issuer = ca_create.make_root("test", time.time())
     apis[0].admin.create(namespace(SYSTEM))
-    east = BesideCluster("east", apis[0], root / "east", issuer)
+    east = IstiodCluster("east", apis[0], root / "east", issuer)
     east.istiod = Istiod(apis[0], root / "istiod", issuer, "east")
     west = KubeCluster("west", apis[1], root / "west", issuer)
     await east.istiod.start()
