@@ -34,7 +34,7 @@ async def clusters(two_api_servers, tmp_path):
         east.set_mode("addon")
         east.flags += (f"--mirror-addr=127.0.0.1:{unused_ports(1)[0]}",)
         # Peers get a WorkloadEntry only for a name that Envoys may call.
-        east.api.admin.create(kube_object("Service", "alias", "shop", spec=ALIAS))
+        east.api.admin.create(kube_object("Service", "alias", "default", spec=ALIAS))
         yield east, west
 
 
