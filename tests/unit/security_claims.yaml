@@ -483,7 +483,25 @@ external-ca-gaps: says what is not protected
 stolen-token: advice
 rbac-read:
   - tests/integration/test_rbac.py::test_every_right_is_used_and_nothing_is_refused
+rbac-policies: introduces the next statements
+rbac-any:
+  - tests/integration/test_stolen_token.py::test_the_policies_admit_what_operators_have_chosen_or_changed
+rbac-own-objects:
+  - tests/integration/test_stolen_token.py::test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects
+rbac-gateway-pods:
+  - tests/integration/test_stolen_token.py::test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects
+rbac-gateway-accounts:
+  - tests/integration/test_stolen_token.py::test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects
+rbac-gateway-objects:
+  - tests/integration/test_stolen_token.py::test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects
+rbac-gateway-selectors:
+  - tests/integration/test_stolen_token.py::test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects
+rbac-no-pods:
+  - tests/integration/test_stolen_token.py::test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects
+rbac-refusals:
+  - tests/real/joined/test_least_privilege.py::test_expose_runs_a_second_gateway_and_its_status_tells_of_a_refusal
 rbac-entries:
+  - tests/integration/test_stolen_token.py::test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects
   - tests/integration/test_rbac.py::test_every_right_is_used_and_nothing_is_refused
 rbac-ca:
   - tests/integration/test_rbac.py::test_every_right_is_used_and_nothing_is_refused
@@ -492,6 +510,7 @@ rbac-create-secrets:
 rbac-list-secrets:
   - tests/integration/test_charts.py::test_the_roles_grant_only_what_the_chosen_features_need
 rbac-deployments:
+  - tests/integration/test_stolen_token.py::test_the_token_starts_only_a_gateway_and_changes_only_its_own_objects
   - tests/integration/test_charts.py::test_the_roles_grant_only_what_the_chosen_features_need
 rbac-links:
   - tests/integration/test_linking.py::test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves
