@@ -23,7 +23,7 @@ PODS = 6
 POD_RATE = 20  # requests a second
 STEP = 4  # requests a second
 SECONDS = 20  # for each rate
-_JOIN = f"peerd join --contexts east,west --image {NEW_IMAGE} --set-istiod-flags --global-names asked --yes"
+_JOIN = f"peerd join --contexts east,west --image {NEW_IMAGE} --yes"
 
 
 def highest_rate(cluster: Cluster) -> int:

@@ -14,7 +14,8 @@ Schema = dict[str, Any]
 
 _PASSED_BY_THE_CHART = {
     "ca-addr", "cluster-domain", "cluster-id", "gateway-addr", "gateway-image", "gateway-namespaces",
-    "gateway-size", "inventories", "kiali-addr", "mirror-addr", "mode", "network", "revision", "snapshot-dir",
+    "gateway-priority-class", "gateway-size", "global-names-if-new",
+    "inventories", "kiali-addr", "mirror-addr", "mode", "network", "revision", "snapshot-dir",
     "source", "state-dir", "system-namespace", "trust-domain", "trusted-gateway-namespaces",
 }  # fmt: skip
 _PORT = "([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])"

@@ -7,8 +7,10 @@ from random import Random
 
 import structlog
 
+from peerd.app import first_start, unused_namespace
 from peerd.identity.ca_bundle import BundleError
 from peerd.kube.base import ApiError, ApiTransport, ApiUnreachableError
+from peerd.kube.client import KubeClient
 from peerd.kube.http import Credentials, HttpTransport
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.kube.messages import MalformedResponseError
@@ -20,6 +22,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
 from peerd.model.retry import Backoff
 from peerd.publish.ca_secret import CaSecret, open_ca
+from peerd.sources.base import Source
 from peerd.sources.kubernetes import KubernetesSource
 
 log = structlog.get_logger("peerd.kube")
@@ -37,13 +40,15 @@ class Kube:
     """The CA from a Secret. It is None if `--ca-dir` is set or another CA signs."""
     permissions: Permissions
     """Tracks the permissions that peerd lacks, based on the refused requests on `transport`."""
+    global_names: str = "on"
+    """The value of that setting, which may depend on whether this installation is new."""
     events: dict[str, Counter[str]] = field(default_factory=dict)
     """How many objects were added, updated and deleted since the start, by kind."""
     installed: set[str] = field(default_factory=set)
     """The kinds that the source has found on the API server so far."""
 
-    def source(self, config: ServeConfig, random: Random) -> KubernetesSource:
-        return KubernetesSource(
+    def source(self, config: ServeConfig, random: Random) -> Source:
+        source = KubernetesSource(
             self.transport,
             system_namespace=config.system_namespace,
             revision=config.revision,
@@ -52,6 +57,10 @@ class Kube:
             events=self.events,
             installed=self.installed,
         )
+        chosen = config.system_namespace, *config.gateway_namespaces
+        if unused_namespace.NAMESPACE in set(config.trusted_gateway_namespaces).difference(chosen):
+            return unused_namespace.UnusedNamespace(source, KubeClient(self.transport))
+        return source
 
 
 async def connect(config: ServeConfig, clock: Clock, random: Random) -> Kube:
@@ -88,7 +97,8 @@ async def join(transport: ApiTransport, config: ServeConfig, clock: Clock, rando
             if uid := await server.cluster_uid():
                 is_in_secret = not config.ca_dir and not config.external_ca
                 ca = await open_ca(server, config.cluster_id, clock) if is_in_secret else None
-                return Kube(transport, server, uid, ca, permissions)
+                names = await first_start.global_names(KubeClient(transport), config)
+                return Kube(transport, server, uid, ca, permissions, names)
             problem, wait = f"there is no Namespace {config.system_namespace}", backoff.next()
         except BundleError as error:
             raise ConfigError(

@@ -10,6 +10,7 @@ from functools import partial
 from random import SystemRandom
 from typing import Any
 
+import msgspec
 import structlog
 import uvloop
 
@@ -58,6 +59,8 @@ async def _serve(config: ServeConfig) -> int:
     parts = await _unless_stopped(stopping, _parts(config))
     if parts is None:
         return 0
+    if parts.kube is not None:
+        config = msgspec.structs.replace(config, global_names=parts.kube.global_names)
     peerd = Peerd(config, parts)
     try:
         check_addresses(config)

@@ -99,7 +99,7 @@ async def check(
         fail(f"--directory {directory}: is not empty; name a new directory")
 
     given = read_values(values) if values else None
-    joining = Options(lambda _: None, session.kubeconfig, image=image, values=given, set_flags=True)
+    joining = Options(lambda _: None, session.kubeconfig, image=image, values=given)
     probes = not precheck and not DIALS.isdisjoint(wanted)
     clusters = await session.open(contexts)
     loop, is_told = asyncio.get_running_loop(), False

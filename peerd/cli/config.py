@@ -90,6 +90,8 @@ def resolve(
                 "is required",
                 f"give --{setting.name} {setting.metavar}, {setting.variable}, or {setting.name} in --config",
             )
+    if "global_names" in values:
+        values.pop("global_names_if_new", None)
     config = ServeConfig(**values)
     _check_source(config)
     _check_mode(config)

@@ -11,6 +11,7 @@ from peerd.cli.questions import ask_first, yes_option
 from peerd.cli.terminal import fail, say
 from peerd.kube.resources import SERVICE
 from peerd.model import forms
+from peerd.model.balancers import is_internet_facing
 from peerd.operate import expose as work
 from peerd.operate import manifests
 from peerd.operate.apply import gateway_writes
@@ -38,6 +39,12 @@ from peerd.operate.plan.files import for_kubectl
     show_default="as it is, or loadbalancer",
     help="How other clusters reach the gateway.",
 )
+@click.option(
+    "--no-internal-load-balancer",
+    "public",
+    is_flag=True,
+    help="Give the gateway a public address in a cloud. A new one gets a private address otherwise.",
+)
 @click.option("--generate", is_flag=True, help="Print manifests, and write nothing into the cluster.")
 @directory_option
 @wait_option("for the gateway's address")
@@ -48,6 +55,7 @@ async def expose(
     contexts: tuple[str, ...],
     namespace: str,
     service_type: str | None,
+    public: bool,
     generate: bool,
     directory: Path | None,
     patience: float,
@@ -63,19 +71,27 @@ async def expose(
     for cluster in await session.open(contexts):
         with session.attempt(), errors_of(cluster.context):
             if generate:
-                overview, trees = await work.plan(cluster, namespace, service_type or "")
+                overview, trees = await work.plan(cluster, namespace, service_type or "", public=public)
                 show_file(for_kubectl(overview.cluster, gateway_writes(cluster, trees)), directory)
             else:
-                if service_type and not yes:
-                    await _ask_before_change(cluster, namespace, service_type)
-                await work.expose(cluster, namespace, service_type or "", say, patience=patience)
+                if (service_type or public) and not yes:
+                    await _ask_before_change(cluster, namespace, service_type, public=public)
+                await work.expose(
+                    cluster, namespace, service_type or "", say, patience=patience, public=public
+                )
 
 
-async def _ask_before_change(cluster: Cluster, namespace: str, service_type: str) -> None:
+async def _ask_before_change(
+    cluster: Cluster, namespace: str, service_type: str | None, *, public: bool
+) -> None:
     _, (*_, gateway) = await work.plan(cluster, namespace, "")
     metadata, former = gateway["metadata"], manifests.service_type(gateway)
-    if former != service_type and await cluster.client.get(SERVICE, metadata["namespace"], metadata["name"]):
-        ask_first(
-            [f"Change the gateway of {cluster} from {former} to {service_type}"],
-            "those to this cluster FAIL until its peers have the new address",
-        )
+    if not (service := await cluster.client.get(SERVICE, metadata["namespace"], metadata["name"])):
+        return
+    steps = []
+    if service_type not in {None, former}:
+        steps.append(f"Change the gateway of {cluster} from {former} to {service_type}")
+    if public and not is_internet_facing(service["metadata"].get("annotations") or {}):
+        steps.append(f"Give the gateway of {cluster} a public address")
+    if steps:
+        ask_first(steps, "those to this cluster FAIL until its peers have the new address")

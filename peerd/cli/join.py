@@ -39,7 +39,7 @@ from peerd.operate.plan import gitops
 _IMAGE = f"registry.example.com/peerd:{__version__}"
 _JOIN = f"""\b
 Examples:
-  peerd join --contexts east,west --image {_IMAGE} --set-istiod-flags --global-names asked
+  peerd join --contexts east,west --image {_IMAGE}
   peerd join --contexts east,west --image {_IMAGE} --no-link-joined
   peerd join --context east --peer west.yaml
   peerd join --context east --image {_IMAGE} --generate > east.sh
@@ -88,9 +88,10 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     help="peerd's image.",
 )
 @click.option(
-    "--set-istiod-flags",
-    is_flag=True,
-    help="Set the flags that peerd needs in istiod's Deployment. Otherwise they are only printed.",
+    "--set-istiod-flags/--no-set-istiod-flags",
+    default=None,
+    help="Whether the plan sets the flags that peerd needs in istiod's Deployment, as it does by default."
+    " Otherwise they are only printed.",
 )
 @click.option(
     "--name",
@@ -125,7 +126,7 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     "--internal-load-balancer/--no-internal-load-balancer",
     "internal",
     default=None,
-    help="Give the gateway a private address, or a public one, on AWS, Google Cloud or Azure"
+    help="Give the gateway a private address in a cloud, as a new one gets by default, or a public one"
     " (docs/platform/load-balancers.md).",
 )
 @click.option(
@@ -137,7 +138,7 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
 @click.option(
     "--global-names",
     type=choice(*GLOBAL_NAMES),
-    show_default="as installed, or on",
+    show_default="as installed or in the other clusters, else asked",
     help="Which shared Services also get a name in mesh.internal. asked: only those with a scope label or a"
     " ServiceExport, so the others cost no object.",
 )
@@ -207,7 +208,7 @@ async def join(
     no_restart: bool,
     patience: float,
     image: str,
-    set_istiod_flags: bool,
+    set_istiod_flags: bool | None,
     names: tuple[str, ...],
     values: IO[bytes] | None,
     roots: tuple[str, ...],

@@ -67,7 +67,7 @@ _IMAGE = f"registry.example.com/peerd:{__version__}"
 _EXAMPLES = f"""\b
 Join two clusters that run Istio ambient:
   peerd check --contexts east,west --precheck
-  peerd join --contexts east,west --image {_IMAGE} --set-istiod-flags --global-names asked
+  peerd join --contexts east,west --image {_IMAGE}
 Label a Service in both, and its ordinary name reaches the Pods of both:
   kubectl --context west --namespace shop label service reviews istio.io/global=true
   kubectl --context east --namespace shop label service reviews istio.io/global=true

@@ -14,6 +14,7 @@ import msgspec
 import structlog
 
 from peerd.derive.gateways.gateway_config import is_own
+from peerd.gateway.defaults import private_by_default, with_priority
 from peerd.gateway.issuers import with_issuer
 from peerd.gateway.manifests import (
     RESOURCES,
@@ -35,8 +36,9 @@ from peerd.kube.resources import AUTOSCALER, CONFIG_MAP, DEPLOYMENT, SERVICE, Re
 from peerd.kube.writer import Writer
 from peerd.limits import SUBSET_ADDRESSES
 from peerd.model.address import parse_number
+from peerd.model.balancers import is_private_by_default
 from peerd.model.key import BareMetadata
-from peerd.model.keys import ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATIONS
+from peerd.model.keys import HAS_QUOTA, ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.subset_addresses import RemoteGroup, decode_reservations, subset_service
@@ -45,7 +47,8 @@ from peerd.publish.gateway_conditions import GatewayFacts, service_addresses
 log = structlog.get_logger("peerd.gateways")
 
 _LOOK = 5.0  # seconds between two checks of parameters and addresses
-# `replicas` has 32 bits. The annotation REPLICAS_LEFT may hold a larger number, because users can set it.
+
+_Listed = Mapping[Resource, Sequence[Mapping[str, Any]]]
 
 
 class GatewayController:
@@ -55,6 +58,7 @@ class GatewayController:
         permit: says whether this replica may write. If it may not, the controller does nothing.
         changed: called with the key of a Gateway when its `facts` have changed.
         other_roots: returns the roots of other trust domains, as a map from trust domain to PEM.
+        priority_class: that of peerd's own Pods, which the gateways get too.
     """
 
     def __init__(
@@ -67,6 +71,7 @@ class GatewayController:
         *,
         other_roots: Callable[[], Mapping[str, bytes]] = dict,
         now: Callable[[], float] = time.time,
+        priority_class: str = "",
     ) -> None:
         self._objects = objects
         self._writer = writer
@@ -77,6 +82,7 @@ class GatewayController:
         self._changed = changed
         self._other_roots = other_roots
         self._now = now
+        self._priority_class = priority_class
         self._issuer = ""
         self._hop_ports: dict[str, tuple[int, ...]] = {}
         self._groups: dict[RemoteGroup, str] = {}  # that need an address, with the key of its Gateway
@@ -194,9 +200,8 @@ class GatewayController:
         ):
             name = gateway.service_account
             other = accounts.setdefault(name, key.name)
-            left = _replicas_left(key.name, objects)
             self._reserve(key, objects[SERVICE])
-            facts = await self._one(key, gateway, other if other != key.name else "", left)
+            facts = await self._one(key, gateway, other if other != key.name else "", objects)
             unclear = unclear or bool(facts.problem)
             self._tell(key, facts)
         if unclear:
@@ -217,7 +222,7 @@ class GatewayController:
         wanted = {group for group, gateway in self._groups.items() if gateway == str(key)}
         self._reservations.setdefault(key, AddressReservations()).update(live, wanted, self._now())
 
-    def _miss(self, namespace: str, objects: Mapping[Resource, Sequence[Mapping[str, Any]]]) -> None:
+    def _miss(self, namespace: str, objects: _Listed) -> None:
         """Tell the writer which wanted objects are missing from *objects*, because a user deleted them."""
         names = {
             (resource, tree["metadata"]["name"]) for resource, trees in objects.items() for tree in trees
@@ -248,11 +253,11 @@ class GatewayController:
             self._troubles[namespace] = str(error)
             log.warning("gateways_not_looked_at", namespace=namespace, reason=str(error))
 
-    async def _one(self, key: ObjectKey, gateway: Gateway, other: str, left: int) -> GatewayFacts:
+    async def _one(self, key: ObjectKey, gateway: Gateway, other: str, objects: _Listed) -> GatewayFacts:
         """Write the objects of a Gateway, and return the facts for its status.
 
-        *other* is the name of an older Gateway with the same service account, or empty. *left* is the number
-        of replicas that an autoscaler has set; see `workloads`.
+        *other* is the name of an older Gateway with the same service account, or empty. *objects* are those
+        that peerd has made in its namespace.
         """
         service = await self._objects.get(SERVICE, key.namespace, key.name)
         ours = service is not None and live_object(service).generated
@@ -261,7 +266,19 @@ class GatewayController:
         problem = ""
         try:
             _check_account(gateway, other)
-            self._want(key, gateway, await self._parameters(gateway), left, issuers)
+            parameters = await self._parameters(gateway)
+            manifests = workloads(
+                gateway,
+                parameters,
+                self._installation,
+                self._other_roots(),
+                left=_replicas_left(key.name, objects),
+                listed=self._listed,
+                issuers=issuers,
+            )
+            if is_private_by_default(service if ours else None, _deployment(key.name, objects)):
+                manifests = private_by_default(manifests)
+            self._want(key, gateway, with_priority(manifests, self._priority_of(gateway)))
         except ParameterError as error:
             problem = f"the Gateway cannot be run: {error}"
         refused = self._writer.problems()
@@ -272,19 +289,15 @@ class GatewayController:
                 problem = f"{ref} could not be written: {refused[ref]}"
         return GatewayFacts(addresses=service_addresses(service) if service and ours else (), problem=problem)
 
-    def _want(
-        self, key: ObjectKey, gateway: Gateway, parameters: dict[str, Any], left: int, issuers: str
-    ) -> None:
-        """Write the objects of a Gateway. After a ParameterError the existing objects stay."""
-        manifests = workloads(
-            gateway,
-            parameters,
-            self._installation,
-            self._other_roots(),
-            left=left,
-            listed=self._listed,
-            issuers=issuers,
+    def _priority_of(self, gateway: Gateway) -> str:
+        """GKE admits Pods of a system class only under a quota. The chart or `expose` makes it."""
+        has_quota = (
+            gateway.metadata.namespace in self._namespaces or HAS_QUOTA in gateway.metadata.annotations
         )
+        return self._priority_class if has_quota or not self._priority_class.startswith("system-") else ""
+
+    def _want(self, key: ObjectKey, gateway: Gateway, manifests: dict[Ref, dict[str, Any]]) -> None:
+        """Write these objects of a Gateway and its inner Services, and delete its other objects."""
         if ports := self._hop_ports.get(str(key)):
             manifests |= service_of_hop(gateway, ports)
         manifests |= services_of_subsets(gateway, self._reservations[key].addresses)
@@ -322,9 +335,13 @@ class GatewayController:
             self._changed(key)
 
 
-def _replicas_left(name: str, objects: Mapping[Resource, Sequence[Mapping[str, Any]]]) -> int:
+def _deployment(name: str, objects: _Listed) -> Mapping[str, Any] | None:
+    return next((each for each in objects[DEPLOYMENT] if each["metadata"]["name"] == name), None)
+
+
+def _replicas_left(name: str, objects: _Listed) -> int:
     """Return the replica count that an autoscaler last set for Deployment *name*; 0 if none ever did."""
-    deployment = next((each for each in objects[DEPLOYMENT] if each["metadata"]["name"] == name), None)
+    deployment = _deployment(name, objects)
     if deployment is None:
         return 0
     noted = (deployment["metadata"].get("annotations") or {}).get(REPLICAS_LEFT, "")

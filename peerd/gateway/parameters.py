@@ -167,7 +167,23 @@ def read(data: Mapping[str, str], *, any_field: bool = False) -> dict[str, Any]:
             for path, fix in () if any_field else _refused(tree, ALLOWED[key], key):
                 raise ParameterError(f"{path}: {fix}")
         parameters[key] = tree
+    _check_preemption(parameters.get("deployment"))
     return parameters
+
+
+def _check_preemption(tree: Any) -> None:
+    """Refuse a policy for which the API server would accept the Deployment, but none of its Pods."""
+    for key in ("spec", "template", "spec"):
+        tree = tree.get(key) if isinstance(tree, Mapping) else None
+    if (
+        isinstance(tree, Mapping)
+        and tree.get("preemptionPolicy") == "Never"
+        and not tree.get("priorityClassName")
+    ):
+        raise ParameterError(
+            "deployment.spec.template.spec.preemptionPolicy: must be that of the Pods' PriorityClass;"
+            " remove it, or name such a class in priorityClassName"
+        )
 
 
 def _tree(key: str, text: str) -> Any:

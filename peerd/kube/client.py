@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from peerd.kube.base import ApiError, ApiTransport, ApiUnreachableError, Response, is_absent
-from peerd.kube.resources import SERVICE_ACCOUNT, Resource
+from peerd.kube.resources import ACCESS_REVIEW, SERVICE_ACCOUNT, Resource
 
 _WRITE_SECONDS = 60.0
 """An API server times out a webhook after 30 s, and a request after 60 s. Callers set shorter limits."""
@@ -33,6 +33,12 @@ class KubeClient:
     async def get(self, resource: Resource, namespace: str, name: str) -> dict[str, Any] | None:
         response = await self._transport.request("GET", resource.path(namespace, name))
         return None if is_absent(response) else _decode(f"get {resource.kind} {name}", response)
+
+    async def may(self, verb: str, resource: Resource, namespace: str) -> bool:
+        """Ask whether we have a right. Unlike a refused request, a no is not reported as a missing right."""
+        asked = {"verb": verb, "group": resource.group, "resource": resource.plural, "namespace": namespace}
+        answer = await self.create(ACCESS_REVIEW, {"spec": {"resourceAttributes": asked}})
+        return bool(answer["status"]["allowed"])
 
     async def plurals(self, api_version: str) -> tuple[str, ...]:
         """Return the resources that the server has in *api_version*, or none if it does not say."""

@@ -43,6 +43,8 @@ SERVICE_IMPORT = resource_of(kinds.SERVICE_IMPORT)
 SECRET = Resource("", "v1", "secrets", "Secret")
 SERVICE_ACCOUNT = Resource("", "v1", "serviceaccounts", "ServiceAccount")
 EVENT = Resource("", "v1", "events", "Event")
+QUOTA = Resource("", "v1", "resourcequotas", "ResourceQuota")
+ACCESS_REVIEW = Resource("authorization.k8s.io", "v1", "selfsubjectaccessreviews", "SelfSubjectAccessReview")
 ROLE = Resource("rbac.authorization.k8s.io", "v1", "roles", "Role")
 ROLE_BINDING = Resource("rbac.authorization.k8s.io", "v1", "rolebindings", "RoleBinding")
 DEPLOYMENT = Resource("apps", "v1", "deployments", "Deployment")
@@ -76,6 +78,8 @@ ISSUERS_CONFIG_MAP = "peerd-issuers"
 """The ConfigMap that says what has become of the pinned CAs of peers."""
 IMPORTS_CONFIG_MAP = "peerd-imports"
 """The ConfigMap in the system namespace with the snapshot of imports."""
+DEFAULTS_CONFIG_MAP = "peerd-defaults"
+"""The ConfigMap with the defaults that an installation got at its first start."""
 
 LEASE_NAME = "peerd"
 """The Lease in the system namespace that says which replica writes. A revision adds `-<revision>`."""

@@ -2,6 +2,11 @@
 
 import re
 from collections.abc import Mapping
+from contextlib import suppress
+from ipaddress import ip_address
+from typing import Any
+
+from peerd.model.keys import PRIVATE_BY_DEFAULT
 
 _AWS = "service.beta.kubernetes.io/aws-load-balancer"
 AWS_SCHEME = f"{_AWS}-scheme"
@@ -16,6 +21,16 @@ INTERNAL = {
 }
 """Each cloud ignores the annotations of the others."""
 
+OTHER_CLOUDS = {
+    "service.beta.kubernetes.io/oci-load-balancer-internal": "true",
+    "oci-network-load-balancer.oraclecloud.com/internal": "true",
+    "service.beta.kubernetes.io/openstack-internal-load-balancer": "true",
+    "service.kubernetes.io/ibm-load-balancer-cloud-provider-ip-type": "private",
+    "service.beta.kubernetes.io/alibaba-cloud-loadbalancer-address-type": "intranet",
+    "service.beta.kubernetes.io/cce-load-balancer-internal-vpc": "true",  # Baidu
+}
+"""Tencent's annotation is missing, because it needs the id of a subnet."""
+
 PUBLIC = {AWS_SCHEME: "internet-facing"}
 """The AWS Load Balancer Controller makes an internal one by default. The other clouds need no annotation."""
 
@@ -29,6 +44,8 @@ _LIMITS_CLIENTS = re.compile(
     r"(security-groups|prefix-lists|subnets?|azure-allowed-[a-z-]+|azure-deny-all-[a-z-]+|address-pool"
     r"|aws-load-balancer-type)$"
 )
+_PRIVATE_WORD = re.compile("internal|private|intranet")
+_NAMES_PUBLIC_ADDRESS = re.compile(r"(eip-allocations|azure-pip-name|azure-dns-label-name|/l4-rbs)$")
 
 
 def limits_clients(name: str) -> bool:
@@ -50,16 +67,67 @@ def internal_marks(annotations: Mapping[str, object]) -> set[str]:
     return {
         name
         for name, text in texts.items()
-        if text == "internal" or (text == "true" and name.endswith(("-internal", "internal-load-balancer")))
+        if name not in ALL_REGIONS
+        and (
+            _PRIVATE_WORD.fullmatch(text)
+            or (_PRIVATE_WORD.search(name) and text not in {"", "false", "none"})
+        )
     }
 
 
-def asks_for_public(annotations: Mapping[str, object]) -> bool:
-    """Return whether an annotation contradicts INTERNAL. AWS's scheme yields to another cloud's mark."""
-    against = {
-        name for name, value in INTERNAL.items() if str(annotations.get(name, value)).lower() != value.lower()
-    }
+def asks_for_public(annotations: Mapping[str, object], spec: Mapping[str, object]) -> bool:
+    """Return whether a Service asks for a public address. AWS's scheme yields to another cloud's mark."""
     marks = internal_marks(annotations)
+    against = ((INTERNAL | OTHER_CLOUDS).keys() & annotations.keys()) - marks
     if marks and not any(name.startswith(_AWS) for name in marks):
         against.discard(AWS_SCHEME)
-    return bool(against)
+    return bool(against) or (not marks and _names_public_address(annotations, spec))
+
+
+def _names_public_address(annotations: Mapping[str, object], spec: Mapping[str, object]) -> bool:
+    return (
+        any(map(_NAMES_PUBLIC_ADDRESS.search, annotations))
+        or str(spec.get("loadBalancerClass")).endswith("-external")
+        or is_public_address(str(spec.get("loadBalancerIP")))
+    )
+
+
+def is_public_address(text: str) -> bool:
+    """Return false for a host name, which does not tell."""
+    with suppress(ValueError):
+        return ip_address(text).is_global
+    return False
+
+
+def is_private_by_default(
+    service: Mapping[str, Any] | None, deployment: Mapping[str, Any] | None = None
+) -> bool:
+    """Return whether the gateway with these live objects gets `default_annotations`.
+
+    A load balancer that peerd 0.12.0 or earlier made does not, because it would lose its address. While its
+    Service is being replaced, the Deployment tells.
+    """
+    if service and service["spec"].get("type") != "LoadBalancer":
+        return True
+    witness = service or deployment
+    return not witness or PRIVATE_BY_DEFAULT in (witness["metadata"].get("annotations") or {})
+
+
+def default_annotations(annotations: Mapping[str, object], spec: Mapping[str, object]) -> dict[str, str]:
+    """Return what a Service lacks to be internal on each cloud, unless it asks for a public address."""
+    if asks_for_public(annotations, spec):
+        return {}
+    # Whoever has written an internal load balancer's annotations has also decided about other regions.
+    wanted = INTERNAL | OTHER_CLOUDS | ({} if internal_marks(annotations) else ALL_REGIONS)
+    return {name: value for name, value in wanted.items() if name not in annotations}
+
+
+def hint_for_unreachable(cluster: str, address: str) -> str:
+    """Return the advice for a gateway that cannot be reached at *address*, or "" if that is a public one."""
+    if is_public_address(address):
+        return ""
+    return (
+        f"; a new gateway has a private load balancer, so if no private network leads to {cluster}, give it a"
+        " public one, as with `peerd join --no-internal-load-balancer`"
+        " (docs/platform/load-balancers.md#a-public-address)"
+    )

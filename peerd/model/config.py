@@ -263,7 +263,8 @@ class ServeConfig(Record, frozen=True):
         Setting(
             "NS,…",
             "peerd accepts Gateways of the classes istio-remote and istio-eastwest in these namespaces and in"
-            " the system namespace. Every user who can create a Gateway there can link clusters.",
+            " the system namespace. Every user who can create a Gateway there can link clusters."
+            " istio-eastwest counts only if it has peerd's Role for gateways.",
             kind="list",
             form=forms.NAMESPACE,
             may_be_empty=True,
@@ -299,6 +300,16 @@ class ServeConfig(Record, frozen=True):
             choices=tuple(SIZES),
         ),
     ] = "small"
+    gateway_priority_class: Annotated[
+        str,
+        Setting(
+            "NAME",
+            "The PriorityClass of the gateways' Pods, or empty for none. With a lower one than peerd's, a new"
+            " Pod of peerd can evict a gateway.",
+            form=forms.OBJECT,
+            may_be_empty=True,
+        ),
+    ] = "system-cluster-critical"
     envoy_image: Annotated[
         str,
         Setting(
@@ -506,6 +517,15 @@ class ServeConfig(Record, frozen=True):
             "",
             "Which shared Services get a global name, and the objects that it needs. on: all. asked: those"
             " with a scope label or a ServiceExport. off: none. Only mode addon accepts asked and off.",
+            choices=GLOBAL_NAMES,
+        ),
+    ] = "on"
+    global_names_if_new: Annotated[
+        str,
+        Setting(
+            "",
+            "The default of --global-names in a cluster where no peerd has run before. peerd records it in"
+            " the ConfigMap peerd-defaults. The chart passes asked in mode addon.",
             choices=GLOBAL_NAMES,
         ),
     ] = "on"

@@ -286,6 +286,10 @@ ENTRY_CLUSTERS = _mark("peering.peerd.io/clusters", "ServiceEntry")
 ENTRY_ALIASES = _mark("solo.io/service-aliases")
 LINK_REVISION = _mark("peering.peerd.io/revision", LINK)
 SUBSET_RESERVATIONS = _mark("peering.peerd.io/subset-groups", "Service")  # subset_addresses.py
+PRIVATE_BY_DEFAULT = _mark("peering.peerd.io/private-by-default", "Service", "Deployment")  # balancers.py
+HAS_QUOTA = _mark(
+    "peering.peerd.io/priority-quota", EAST_WEST
+)  # its namespace admits Pods of system priority
 REPLICAS_LEFT = _mark("peering.peerd.io/replicas", "Deployment")  # when its autoscaler was turned off
 
 _RESTRICTIONS = [key for key in KEYS.values() if key.restriction is not None]

@@ -5,7 +5,7 @@ Objects that a deployment tool owns are skipped.
 
 from collections.abc import Callable, Mapping, Sequence
 
-from peerd.kube.resources import CONFIG_MAP, GATEWAY, ROLE, ROLE_BINDING, Resource
+from peerd.kube.resources import CONFIG_MAP, GATEWAY, QUOTA, ROLE, ROLE_BINDING, Resource
 from peerd.model.keys import PREFERRED_SERVICE_TYPE
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
@@ -14,7 +14,7 @@ from peerd.operate.plan.steps import MANAGER, Step, Write
 from peerd.operate.trees import NAMESPACE, Tree, key_of
 
 _AND = " and "
-_BEFORE_GATEWAY = {each.kind: each for each in (NAMESPACE, ROLE, ROLE_BINDING, CONFIG_MAP)}
+_BEFORE_GATEWAY = {each.kind: each for each in (NAMESPACE, ROLE, ROLE_BINDING, QUOTA, CONFIG_MAP)}
 
 
 class Owner(Record, frozen=True):

@@ -4,15 +4,16 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.gateway.manifests import merge
 from peerd.kube.base import FORBIDDEN
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, resource_of
-from peerd.model import keys
+from peerd.model import balancers, keys
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube import kinds
 from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.model.mode import RunMode
 from peerd.operate import gateway_needs, manifests
-from peerd.operate.apply import Applied, plan_gateway
+from peerd.operate.apply import Applied, owner_of, plan_gateway
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview, read_overview
@@ -24,11 +25,14 @@ NODE = resource_of(kinds.NODE)
 DEFAULT_NAMESPACE = "istio-eastwest"
 
 
-async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Overview, list[Tree]]:
+async def plan(
+    cluster: Cluster, namespace: str, service_type: str, *, public: bool = False
+) -> tuple[Overview, list[Tree]]:
     """Return the cluster's overview and the manifests to apply.
 
     The manifests end with the Gateway. Before it come the Namespace if that is missing, peerd's Role there,
     and the parameters of the cluster's gateway in another namespace. Empty arguments get defaults.
+    With *public*, the Gateway asks for a public load balancer.
 
     Raises:
         NotDoneError: something is missing in the cluster.
@@ -66,12 +70,17 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
     exists = present is not None or await cluster.client.get(NAMESPACE, "", namespace) is not None
     needed: list[Tree] = [] if exists else [manifests.namespace(namespace)]
     if namespace in overview.gateway_namespaces.with_role:
-        needed += gateway_needs.rights(overview, namespace)
+        needed += *gateway_needs.rights(overview, namespace), gateway_needs.quota(namespace)
+        if present is None or owner_of(present) is None:
+            gateway["metadata"]["annotations"][keys.HAS_QUOTA] = "true"
     if model is not None:
         # Also from the gateway itself: an apply removes what an earlier one wrote and this one lacks.
         gateway_needs.take_settings(gateway, model)
         if present is None:
             needed += await gateway_needs.copied_parameters(cluster, model, namespace)
+    if public:
+        asked = {"infrastructure": {"annotations": balancers.PUBLIC}}
+        gateway["spec"] = merge(gateway["spec"], asked)
     return overview, [*needed, gateway]
 
 
@@ -113,10 +122,16 @@ def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
 
 
 async def expose(
-    cluster: Cluster, namespace: str, service_type: str, say: Callable[[str], None], *, patience: float
+    cluster: Cluster,
+    namespace: str,
+    service_type: str,
+    say: Callable[[str], None],
+    *,
+    patience: float,
+    public: bool = False,
 ) -> None:
     """Write the gateway, and wait until it has an address. Raises the same errors as `plan`."""
-    overview, trees = await plan(cluster, namespace, service_type)
+    overview, trees = await plan(cluster, namespace, service_type, public=public)
     metadata, key = trees[-1]["metadata"], key_of(trees[-1])
     first = overview.gateway.namespace
     is_second = bool(overview.gateway.addresses) and first != metadata["namespace"]

@@ -1,7 +1,7 @@
-"""What an east-west gateway needs outside peerd's namespace: a Role, and the first gateway's settings."""
+"""What a gateway needs outside peerd's namespace: a Role, a quota, and the first gateway's settings."""
 
 from peerd.derive.imports.entrances import SIDECAR_PORT
-from peerd.kube.resources import CONFIG_MAP, ROLE, ROLE_BINDING
+from peerd.kube.resources import CONFIG_MAP, QUOTA, ROLE, ROLE_BINDING
 from peerd.model.documents import read_settings
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import DRAIN_GRACE, MAX_CONNECTION_AGE
@@ -32,6 +32,18 @@ def rights(overview: Overview, namespace: str) -> list[Tree]:
         "subjects": [{"kind": "ServiceAccount", "name": peerd.service_account, "namespace": peerd.namespace}],
     }
     return [role | {"rules": rules}, binding | grant]
+
+
+def quota(namespace: str) -> Tree:
+    """Return the quota without which GKE admits no Pod of a system priority. It limits nothing."""
+    classes = ["system-cluster-critical", "system-node-critical"]
+    scope = {"scopeName": "PriorityClass", "operator": "In", "values": classes}
+    return {
+        "apiVersion": QUOTA.api_version,
+        "kind": QUOTA.kind,
+        "metadata": {"name": _ROLE_NAME, "namespace": namespace},
+        "spec": {"hard": {"pods": "1000"}, "scopeSelector": {"matchExpressions": [scope]}},
+    }
 
 
 def take_settings(gateway: Tree, model: Tree) -> None:

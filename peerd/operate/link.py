@@ -7,12 +7,13 @@ from itertools import product
 from peerd.kube.resources import GATEWAY
 from peerd.model import forms, keys
 from peerd.model.audience import KnownCluster
+from peerd.model.balancers import hint_for_unreachable
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import ISSUER
 from peerd.model.mode import RunMode
 from peerd.model.older_versions import awaits_link_back, renewal_takes_hours
 from peerd.model.record import Record
-from peerd.operate import card_links, linked_from, manifests
+from peerd.operate import card_links, gateway_needs, linked_from, manifests
 from peerd.operate.apply import owner_of, plan_gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
@@ -22,7 +23,7 @@ from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Link, Side, problem_of, read_sides
 from peerd.operate.pins import followed, plan_new_pin
 from peerd.operate.plan.steps import Step, Wait
-from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of
+from peerd.operate.trees import NAMESPACE, Tree, annotation, conditions, key_of
 from peerd.operate.trust import (
     Addition,
     Consent,
@@ -32,6 +33,7 @@ from peerd.operate.trust import (
     plan_addition,
     plan_trust,
 )
+from peerd.publish.conditions import CONNECTED
 from peerd.publish.link_manifests import link_name
 
 _OWNERS_CHOICES = (
@@ -158,7 +160,14 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     is_moved = present is None or wanted.namespace
     replaced = tuple(each for each in others if is_moved and not each.automatic and not owner_of(each.tree))
     exists = present is not None or await side.cluster.client.get(NAMESPACE, "", namespace) is not None
-    trees = (gateway,) if exists else (manifests.namespace(namespace), gateway)
+    needed = [] if exists else [manifests.namespace(namespace)]
+    if (
+        present is None
+        and namespace == DEFAULT_NAMESPACE
+        and namespace not in side.overview.gateway_namespaces.run
+    ):
+        needed += gateway_needs.rights(side.overview, namespace)  # or peerd would not trust that namespace
+    trees = (*needed, gateway)
     facts = far_side, kept is not None, card in wanted.cards
     return PlannedLink(side, card, trees, additions, tuple(summary), replaced, *facts)
 
@@ -281,6 +290,14 @@ async def right_to_call(link: PlannedLink, wanted: Wanted) -> linked_from.Edit |
     return await linked_from.edit(called, add=[linked_from.as_caller(side)])
 
 
+def _hint(link: Tree, cluster: str) -> str:
+    if conditions(link).get(CONNECTED, {}).get("reason") not in {"Connecting", "Unreachable"}:
+        return ""
+    return hint_for_unreachable(
+        cluster, next((each["value"] for each in link["spec"].get("addresses") or ()), "")
+    )
+
+
 def wait(links: Sequence[PlannedLink], say: Callable[[str], None], *, for_link_back: bool = True) -> Wait:
     """Return the wait until all links work. It tells of each one that does.
 
@@ -302,7 +319,7 @@ def wait(links: Sequence[PlannedLink], say: Callable[[str], None], *, for_link_b
                 waiting.remove(link)
                 say(f"{direction}: no calls yet, because {problem.partition(': ')[2]}")
             elif problem:
-                problems.append(f"{direction}: {problem}")
+                problems.append(f"{direction}: {problem}{_hint(tree or {}, link.card.cluster)}")
             else:
                 waiting.remove(link)
                 say(f"{direction}: connected and in sync")

@@ -16,6 +16,7 @@ from peerd.kube.client import KubeClient
 from peerd.kube.resources import (
     CONFIG_MAP,
     CRL_CONFIG_MAP,
+    DEFAULTS_CONFIG_MAP,
     DEPLOYMENT,
     GATEWAY,
     GATEWAY_CLASS,
@@ -127,7 +128,7 @@ class Uninstall:
         for tree in await self._list(LEASE, self._namespace):
             if tree["metadata"]["name"].partition("-")[0] == LEASE_NAME and is_generated(tree["metadata"]):
                 await self._delete(LEASE, tree)
-        for name in (IMPORTS_CONFIG_MAP, ISSUERS_CONFIG_MAP):
+        for name in (IMPORTS_CONFIG_MAP, ISSUERS_CONFIG_MAP, DEFAULTS_CONFIG_MAP):
             await self._delete_named(CONFIG_MAP, self._namespace, name)
         for resource, name in PURGED if purge else ():
             await self._delete_named(resource, self._namespace if resource is SECRET else "", name)

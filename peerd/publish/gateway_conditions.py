@@ -241,6 +241,12 @@ def _succeeded(peer: PeerFacts) -> Condition:
 # -- other Gateways, and classes -------------------------------------------------------------------------
 
 
+def was_dialled(link: Gateway) -> bool:
+    """Return whether the status shows that a peerd has taken this Gateway for a link."""
+    reasons = {"Unreachable", *(reason for _, reason in CONNECTION.values())}
+    return any(each.type == CONNECTED and each.reason in reasons for each in link.status.conditions)
+
+
 def untrusted_status(gateway: Gateway, problem: Diagnostic, *, with_istiod: bool) -> dict[str, Any]:
     """Return the status of a Gateway that peerd ignores because of its namespace or network.
 

@@ -12,6 +12,7 @@ import msgspec
 import structlog
 
 from peerd.kube.base import FORBIDDEN, ApiError, ApiTransport, ApiUnreachableError
+from peerd.kube.client import KubeClient
 from peerd.kube.resources import SECRET
 from peerd.model.kube.meta import KubeRecord
 from peerd.model.mirror_secret import is_mirror_secret
@@ -22,7 +23,6 @@ log = structlog.get_logger("peerd.leftovers")
 SELECTOR = "istio/multiCluster=true"
 INTERVAL = 60.0
 _PAGE = "100"
-_MAY_I = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 
 
 class _Meta(KubeRecord, frozen=True):
@@ -41,14 +41,6 @@ class _ListMeta(KubeRecord, frozen=True):
 class _Secrets(KubeRecord, frozen=True):
     metadata: _ListMeta = _ListMeta()
     items: tuple[_Secret, ...] = ()
-
-
-class _Verdict(KubeRecord, frozen=True):
-    allowed: bool = True
-
-
-class _Review(KubeRecord, frozen=True):
-    status: _Verdict = _Verdict()
 
 
 class RemoteSecrets:
@@ -93,14 +85,10 @@ class RemoteSecrets:
 
     async def _may_list(self) -> bool:
         """If the API server does not say, return true: the list request will then show it."""
-        attributes = {"verb": "list", "resource": SECRET.plural, "namespace": self._namespace}
-        review = {
-            "apiVersion": "authorization.k8s.io/v1",
-            "kind": "SelfSubjectAccessReview",
-            "spec": {"resourceAttributes": attributes},
-        }
-        response = await self._transport.request("POST", _MAY_I, body=msgspec.json.encode(review))
-        return response.status >= 300 or msgspec.json.decode(response.body, type=_Review).status.allowed
+        try:
+            return await KubeClient(self._transport).may("list", SECRET, self._namespace)
+        except ApiError:
+            return True
 
     async def _list(self) -> list[_Meta]:
         query = {"labelSelector": SELECTOR, "limit": _PAGE}

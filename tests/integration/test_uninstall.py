@@ -117,7 +117,7 @@ def peerd_writes(server):
         (entry("copied"), recorded),
     ):
         apply_status(admin, each, status, FIELD_MANAGER)
-    for name in ("peerd-imports", "peerd-issuers"):
+    for name in ("peerd-imports", "peerd-issuers", "peerd-defaults"):
         admin.apply(kube_object("ConfigMap", name, SYSTEM, labels=LABELS), manager=FIELD_MANAGER)
     mirrors = kube_object("Secret", "peerd-mirrors", SYSTEM, labels={"peerd.io/mirrors": "true"})
     admin.apply(mirrors, manager=FIELD_MANAGER)

@@ -52,6 +52,7 @@ resources: {}
 meshConfig: {}
 
 # Any option of `peerd serve` that has no value of its own above, without its dashes: {log-level: debug}.
+# Without global-names, a new installation in mode addon gets asked, and an older one keeps on.
 settings: {}
 
 # peerd runs an Envoy for each Gateway of class istio-eastwest in its own namespace and in `namespaces`, which must
@@ -61,6 +62,7 @@ gateways:
   namespaces: []
   # More namespaces in which Gateways of the classes istio-remote and istio-eastwest have an effect. Anybody who can
   # create a Gateway there can link clusters to this one, so do not list a tenant's namespace.
+  # istio-eastwest counts only if it has peerd's Role, from `namespaces` above or from `peerd multicluster expose`.
   trustedNamespaces: [istio-eastwest]
 
 # Create the GatewayClasses. Next to an istiod, the chart creates only istio-eastwest: istiod creates istio-remote.
@@ -114,7 +116,7 @@ tolerations: []
 # If empty, replicas prefer different nodes and zones.
 affinity: {}
 topologySpreadConstraints: []
-# For a built-in class (system-…), the chart also creates a ResourceQuota that allows it.
+# The gateways get this class too. For a built-in one (system-…), the chart also creates ResourceQuotas that allow it.
 priorityClassName: system-cluster-critical
 
 podDisruptionBudget:

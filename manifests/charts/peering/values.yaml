@@ -15,6 +15,7 @@ eastwest:
   # More annotations of the Gateway. Those for a cloud's load balancer belong in service.metadata.annotations.
   annotations: {}
   # Merged into the objects that peerd creates for the Gateway (Deployment, Service, HorizontalPodAutoscaler, PodDisruptionBudget).
+  # A new load balancer is internal, unless the Service asks for a public one (docs/platform/load-balancers.md#a-public-address).
   service: {}
   horizontalPodAutoscaler: {}
   podDisruptionBudget: {}

@@ -21,7 +21,13 @@ from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddre
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness, GatewayHistory, NetworkGateway, PeerView
 from peerd.model.keys import GATEWAY_ACCOUNT, TRUST_DOMAIN
-from peerd.model.kube.gateway import EAST_WEST_CLASS, EAST_WEST_CLASSES, REMOTE_CLASS, Gateway
+from peerd.model.kube.gateway import (
+    EAST_WEST_CLASS,
+    EAST_WEST_CLASSES,
+    REMOTE_CLASS,
+    Gateway,
+    GatewayWithoutRole,
+)
 from peerd.model.kube.meta import ObjectKey, oldest_first
 from peerd.model.mesh import Settings
 from peerd.model.private_networks import is_private_network
@@ -42,6 +48,8 @@ def untrusted(gateway: Gateway, settings: Settings) -> Diagnostic | None:
     gateway_class, namespace = gateway.spec.gateway_class_name, gateway.metadata.namespace
     if gateway_class != REMOTE_CLASS and gateway_class not in EAST_WEST_CLASSES:
         return None
+    if isinstance(gateway, GatewayWithoutRole):
+        return LinkProblem.NamespaceLacksRole(f"Gateway/{gateway.key}", "metadata.namespace", namespace)
     trusted = trusted_namespaces(gateway_class, settings)
     if namespace in trusted:
         network = gateway.metadata.labels.get(keys.NETWORK, "")

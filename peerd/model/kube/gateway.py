@@ -111,6 +111,10 @@ class Gateway(KubeObject, frozen=True):
         return GATEWAY_ACCOUNT.read(self.metadata) or self.metadata.name + suffix
 
 
+class GatewayWithoutRole(Gateway, frozen=True):
+    """A Gateway in a namespace that is trusted only if it has peerd's Role, which it lacks."""
+
+
 class GatewayClassSpec(KubeRecord, frozen=True):
     """The spec of a GatewayClass."""
 

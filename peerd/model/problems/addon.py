@@ -27,7 +27,7 @@ class AddonProblem(Area):
     )
     IstiodIgnoresPeers = Error[str](
         "calls do not reach other clusters, because of istiod's flags: {cause}",
-        "ask the platform team to run `peerd join --set-istiod-flags`",
+        "ask the platform team to run `peerd join`",
     )
     MirrorTooLarge = Warn[int, int](
         "the peer's largest services get fewer calls than their share: its mirror has room for at most"

@@ -22,7 +22,7 @@ class KeyProblem(Area):
         "has no effect on this object", "move it to the {kinds}", subject="the label or annotation"
     )
     BalancerAnnotationOnGateway = Warn[()](
-        "does not reach the gateway's Service, so its load balancer ignores it and may be public",
+        "does not reach the gateway's Service, so its load balancer ignores it",
         "move it to spec.infrastructure.annotations, or with Helm to eastwest.service.metadata.annotations",
         subject="the annotation of the Gateway",
     )

@@ -7,6 +7,7 @@ peer, and the peer's own state if its context is given.
 import shlex
 from contextlib import suppress
 
+from peerd.model.balancers import hint_for_unreachable
 from peerd.model.mode import RunMode
 from peerd.model.older_versions import dial_cause
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
@@ -104,7 +105,8 @@ class _FailedDial:
             advice = (
                 f"check that {place} is up, and that routes and firewalls let this cluster's Pods reach it"
             )
-        return f"{advice}{self._see_gateway()}"
+        hint = "" if self._cause == Cause.REFUSED else hint_for_unreachable(self._name, self._dial.host)
+        return f"{advice}{self._see_gateway()}{hint}"
 
     def _no_handshake(self) -> str:
         # No certificate was shown, so this says nothing about roots.

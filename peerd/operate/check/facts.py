@@ -271,12 +271,7 @@ class Mesh(Record, frozen=True):
         return [here.context for here in self.clusters] + ["OTHER"] * (len(self.clusters) == 1)
 
     def join_command(self, *words: str, image: str = "") -> str:
-        """Return the README's command, without `--global-names asked` if that could remove names in use."""
-        is_safe = all(here.awaits_join or here.has_only_asked_names for here in self.clusters)
-        names = ("--global-names", "asked") if is_safe else ()
-        return peerd_command(
-            "join", self.contexts, "--image", image or "IMAGE", "--set-istiod-flags", *names, *words
-        )
+        return peerd_command("join", self.contexts, "--image", image or "IMAGE", *words)
 
     def find(self, cluster: str) -> ClusterFacts | None:
         """Return the facts of the cluster with this id, or None if no reachable context has that id."""

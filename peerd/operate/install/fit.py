@@ -13,9 +13,8 @@ from peerd.operate.plan.charts import own_charts
 from peerd.operate.plan.shell import inline
 from peerd.operate.plan.steps import Release
 
-_OLDEST_IMAGE = (0, 5, 0)
+_OLDEST_IMAGE = (0, 6, 0)
 """Older releases lack flags that the chart passes."""
-_WITH_ASKED_NAMES = (0, 6, 0)
 
 
 def image_in(values: Mapping[str, Any]) -> str:
@@ -32,7 +31,7 @@ def release_of(image: str) -> Version:
     return numbers(tag_of(image), at_start=True, needs_patch=True)
 
 
-def check_image(image: str, *, has_asked_names: bool = False) -> str:
+def check_image(image: str) -> str:
     """Return a warning, or "". Raises NotDoneError. A tag that is not a version says nothing."""
     release = release_of(image)
     if release in {(), numbers(__version__)}:
@@ -41,17 +40,14 @@ def check_image(image: str, *, has_asked_names: bool = False) -> str:
         f"{image} has the tag of release {dotted(release)}, but this command has the chart of {__version__}"
     )
     fix = "take both from the same release"
-    if release < (_WITH_ASKED_NAMES if has_asked_names else _OLDEST_IMAGE):
+    if release < _OLDEST_IMAGE:
         raise NotDoneError(f"{text}, with which it would not start; {fix}")
     return f"{text}; {fix}"
 
 
 def check_image_of(releases: Iterable[Release]) -> str:
     """Check the image that these releases name, as `check_image` does."""
-    values = {release.name: release.values for release in releases}
-    settings = values["peerd"].get("settings")
-    is_asked = isinstance(settings, Mapping) and settings.get("global-names") == "asked"
-    return check_image(image_in(values), has_asked_names=is_asked)
+    return check_image(image_in({release.name: release.values for release in releases}))
 
 
 def check_values(releases: Iterable[Release]) -> str:

@@ -124,6 +124,10 @@ def _now_and_then(site: Site, live: Live, after: Values) -> tuple[Values, Values
     # Helm leaves a type alone that somebody has chosen on the Gateway.
     if live.values and _type(live.values) == _type(after) and not value_at(after, choices.TYPE_PATH):
         then = with_value(then, choices.TYPE_PATH, value_at(now, choices.TYPE_PATH))
+    if balancers.is_private_by_default(live.service):
+        annotations = map_at(then, SERVICE_ANNOTATIONS)
+        added = balancers.default_annotations(annotations, map_at(then, values.SERVICE_SPEC))
+        then = with_value(then, SERVICE_ANNOTATIONS, annotations | added)
     return now, then
 
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from peerd.model import balancers
 from peerd.model.keys import LOCAL_HOP
 from peerd.operate.install.releases import Values
-from peerd.operate.join.values import GATEWAY, SERVICE_ANNOTATIONS, map_at, value_at, with_value
+from peerd.operate.join.values import GATEWAY, SERVICE_ANNOTATIONS, SERVICE_SPEC, map_at, value_at, with_value
 
-ON, OFF = "on", "off"
+ON, OFF, ASKED = "on", "off", "asked"
 
 HOP_PATH = (*GATEWAY, "annotations", LOCAL_HOP.name)
 NAMES_PATH = ("peerd", "settings", "global-names")
@@ -27,6 +27,7 @@ class Choice:
     read: Callable[[Values], str]
     write: Callable[[Values, str], Values]
     default: str
+    """What values that say nothing mean for an installation of release 0.12.0."""
     in_doubt: str
     """What a new cluster gets if the others differ."""
 
@@ -47,7 +48,7 @@ def _switch(values: Values, path: tuple[str, ...]) -> str:
 
 def _read_internal(values: Values) -> str:
     annotations = map_at(values, SERVICE_ANNOTATIONS)
-    if balancers.asks_for_public(annotations):
+    if balancers.asks_for_public(annotations, map_at(values, SERVICE_SPEC)):
         return OFF
     return ON if balancers.internal_marks(annotations) else ""
 
@@ -55,12 +56,19 @@ def _read_internal(values: Values) -> str:
 def _write_internal(values: Values, value: str) -> Values:
     annotations = map_at(values, SERVICE_ANNOTATIONS)
     if value == ON:
+        # Each run writes its choices again, and further annotations could move a gateway that exists.
+        others = {} if balancers.internal_marks(annotations) else balancers.OTHER_CLOUDS
         return with_value(
-            values, SERVICE_ANNOTATIONS, balancers.ALL_REGIONS | annotations | balancers.INTERNAL
+            values, SERVICE_ANNOTATIONS, balancers.ALL_REGIONS | annotations | balancers.INTERNAL | others
         )
-    for name in (*balancers.internal_marks(annotations), *balancers.ALL_REGIONS):
-        values = with_value(values, (*SERVICE_ANNOTATIONS, name), None)
+    values = without_internal_marks(values)
     return with_value(values, SERVICE_ANNOTATIONS, map_at(values, SERVICE_ANNOTATIONS) | balancers.PUBLIC)
+
+
+def without_internal_marks(values: Values) -> Values:
+    for name in (*balancers.internal_marks(map_at(values, SERVICE_ANNOTATIONS)), *balancers.ALL_REGIONS):
+        values = with_value(values, (*SERVICE_ANNOTATIONS, name), None)
+    return values
 
 
 def is_internet_facing(values: Values) -> bool:
@@ -119,11 +127,11 @@ HOP = Choice(
 )
 GLOBAL_NAMES = Choice(
     "global-names",
-    {value: f"--global-names {value}" for value in (ON, "asked", OFF)},
+    {value: f"--global-names {value}" for value in (ON, ASKED, OFF)},
     lambda values: _switch(values, NAMES_PATH),
     lambda values, value: with_value(values, NAMES_PATH, value),
     default=ON,
-    in_doubt=ON,
+    in_doubt=ASKED,
 )
 ALL = (INTERNAL, NODE_PORTS, HOP, GLOBAL_NAMES)
 

@@ -6,7 +6,7 @@ from peerd.kube.resources import GATEWAY
 from peerd.model.keys import LOCAL_HOP, SERVICE_TYPE
 from peerd.operate.install.releases import Values
 from peerd.operate.join import choices, values
-from peerd.operate.join.choices import GLOBAL_NAMES, HOP, INTERNAL, NODE_PORTS, OFF, ON, Choice
+from peerd.operate.join.choices import ASKED, GLOBAL_NAMES, HOP, INTERNAL, NODE_PORTS, OFF, ON, Choice
 from peerd.operate.join.live import Live
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.plan.steps import Write, patch
@@ -51,6 +51,21 @@ def choose(plan: Plan, installed: Mapping[Site, Live]) -> None:
         if site.is_new and joined:
             for choice in choices.ALL:
                 _inherit(plan, site, choice, joined)
+        if site.is_new and not GLOBAL_NAMES.read(values.given(site) or site.journal.values):
+            site.journal.choices.setdefault(GLOBAL_NAMES.name, ASKED)
+
+
+def names_in_file(site: Site, installed: Mapping[Site, Live]) -> dict[str, str]:
+    """Return the choice of global names for `--generate`, unless a flag or `--values` makes it.
+
+    A cluster keeps what it runs with. A new one gets what the others share, or else `asked`.
+    """
+    if GLOBAL_NAMES.read(values.given(site) or {}):
+        return {}
+    theirs = {GLOBAL_NAMES.of(live.running) for other, live in installed.items() if other.peerd}
+    for_new = theirs.pop() if len(theirs) == 1 else ASKED
+    value = GLOBAL_NAMES.read(installed[site].running) if site.peerd else for_new
+    return {GLOBAL_NAMES.name: value} if value else {}
 
 
 def _inherit(plan: Plan, site: Site, choice: Choice, joined: Mapping[Site, Live]) -> None:
@@ -66,9 +81,11 @@ def _inherit(plan: Plan, site: Site, choice: Choice, joined: Mapping[Site, Live]
     value = theirs.pop() if is_common else choice.in_doubt
     # The flag has the annotations of all clouds, which the inherited --values may lack.
     is_by_flag = value != choice.default and any(choice.name in other.journal.choices for other in joined)
+    if choice is GLOBAL_NAMES and not choice.read(site.journal.values):
+        is_by_flag = True  # without a value, a new installation would get `asked`
     if choice is INTERNAL and value == OFF:
         is_by_flag = all(choices.is_internet_facing(live.values) for live in joined.values())
-        if not is_by_flag:  # on AWS, the others may be internal by default
+        if not is_by_flag:  # nobody has asked for a public address
             return
     if is_common and value == choice.of(site.journal.values) and not is_by_flag:
         return

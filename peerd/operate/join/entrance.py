@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from functools import partial
-from ipaddress import ip_address
 
 from peerd.kube.resources import SERVICE
 from peerd.model import balancers
@@ -26,28 +25,13 @@ def _kind(state: Values) -> str:
     return "node ports" if service_type == "nodeport" else "a cluster IP"
 
 
-def _may_be_public(state: Values) -> bool:
-    is_public = _kind(state) == _ORDINARY or (_kind(state) == _INTERNAL and choices.is_internet_facing(state))
-    return access.has_gateway(state) and is_public and not access.source_ranges(state)
+def with_default(live: Live, state: Values) -> Values:
+    """Write into the values that a new load balancer is internal, so that the plan and Git show it."""
+    is_unsaid = access.has_gateway(state) and _kind(state) == _ORDINARY and not INTERNAL.read(state)
+    return INTERNAL.write(state, ON) if is_unsaid and balancers.is_private_by_default(live.service) else state
 
 
 def warn(plan: Plan, site: Site, before: Values, after: Values) -> None:
-    gets_scheme = choices.becomes_internet_facing(before, after)
-    if _may_be_public(after) and (gets_scheme or not _may_be_public(before)):
-        advice = (
-            "source ranges narrow that"
-            if choices.is_internet_facing(after)
-            else "if your networks are connected, add --internal-load-balancer. The AWS Load Balancer"
-            " Controller makes an internal one, unless you add --no-internal-load-balancer"
-        )
-        plan.notes.append(
-            f"{site}: the gateway's load balancer may be OPEN TO THE INTERNET; {advice} ({_PAGE})"
-        )
-    if _kind(before) != _kind(after) == _INTERNAL and not access.source_ranges(after):
-        plan.notes.append(
-            f"{site}: peers need a route to the internal load balancer. It admits every network that has one,"
-            f" unless you set source ranges ({_PAGE})"
-        )
     if NODE_PORTS.of(before) != NODE_PORTS.of(after) == ON:
         plan.notes.append(
             f"{site}: the gateway's ports open on EVERY NODE, where peers must reach them. The peers'"
@@ -63,7 +47,8 @@ def check(plan: Plan, site: Site, live: Values, after: Values) -> None:
                 path = ".".join((*values.SERVICE_SPEC, key))
                 plan.refuse(site, f"--node-ports: {path} needs a load balancer; remove it from --values")
     place = (*values.GATEWAY, "annotations")
-    ignored = values.map_at(after, place).keys() - values.map_at(after, values.SERVICE_ANNOTATIONS).keys()
+    reaching = values.map_at(after, values.SERVICE_ANNOTATIONS)
+    ignored = {name for name, text in values.map_at(after, place).items() if reaching.get(name) != text}
     for name in sorted(filter(balancers.is_for_balancer, ignored)):
         text = (
             f"--values: {'.'.join(place)}: the load balancer does not get {name}; move it to"
@@ -186,6 +171,6 @@ async def public_addresses(site: Site) -> list[str]:
     return [
         f"{site}: the load balancer should be internal, but has the PUBLIC ADDRESS {address}; give it your"
         f" cloud's annotation ({_PAGE})"
-        for kind, address in service_addresses(live.service)
-        if kind == "IPAddress" and ip_address(address).is_global
+        for _, address in service_addresses(live.service)
+        if balancers.is_public_address(address)
     ]

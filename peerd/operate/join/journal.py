@@ -59,6 +59,8 @@ class Journal(msgspec.Struct):
     """The gateway gets another address."""
     old_service: str = ""
     """The UID of the gateway's Service, if a new one must replace it."""
+    was_named_without_flags: bool = False
+    """Whether the run of `named_together` had only contexts, so that such a run is its repetition."""
     named_together: set[str] = set()
     """The clusters that the last run named, if it left some unlinked. Repeating that run adds no link."""
     awaits_mirrors: bool = False

@@ -3,7 +3,7 @@
 import asyncio
 
 from peerd.kube.base import NOT_FOUND
-from peerd.kube.resources import GATEWAY, SERVICE
+from peerd.kube.resources import CONFIG_MAP, DEFAULTS_CONFIG_MAP, GATEWAY, SERVICE
 from peerd.model.keys import LOCAL_HOP
 from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.model.record import Record
@@ -42,7 +42,7 @@ async def read_objects(site: Site, given: Values) -> Live:
     service = await client.get(SERVICE, namespace, gateway["metadata"]["name"]) if gateway else None
     seen: dict[tuple[str, ...], object] = {}
     if site.peerd:
-        seen[choices.NAMES_PATH] = argument(site.peerd, "--global-names")
+        seen[choices.NAMES_PATH] = argument(site.peerd, "--global-names") or await _names_at_first_start(site)
     if gateway:
         seen[choices.HOP_PATH] = annotation(gateway, LOCAL_HOP.name)
     if service:
@@ -52,3 +52,10 @@ async def read_objects(site: Site, given: Values) -> Live:
     for path, value in seen.items():
         running = values.with_value(running, path, value)
     return Live(given, running, gateway, service)
+
+
+async def _names_at_first_start(site: Site) -> str:
+    """Return `asked` if peerd has taken that default, and otherwise ""."""
+    record = await site.cluster.client.get(CONFIG_MAP, site.istio.namespace, DEFAULTS_CONFIG_MAP) or {}
+    is_asked = values.value_at(record, ("data", choices.GLOBAL_NAMES.name)) == choices.ASKED
+    return choices.ASKED if is_asked else ""

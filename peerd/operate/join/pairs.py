@@ -58,13 +58,21 @@ def _continues(sites: Sequence[Site]) -> bool:
     if all(site.journal.named_together != {each.name for each in sites} for site in sites):
         return False
     return any(
-        site.options.image
-        or site.options.values is not None
-        or site.options.set_flags
-        or site.options.approved
-        or choosing.asked(site)
+        _has_flags(site)
+        or site.journal.was_named_without_flags
         or (site.journal.image and not site.journal.installed)
         for site in sites
+    )
+
+
+def _has_flags(site: Site) -> bool:
+    options = site.options
+    return bool(
+        options.image
+        or options.values is not None
+        or options.set_flags
+        or options.approved
+        or choosing.asked(site)
     )
 
 
@@ -72,6 +80,7 @@ def keep_unlinked(plan: Plan, sites: Sequence[Site], unlinked: set[Pair]) -> Non
     """Note in the journals that this run leaves pairs *unlinked*, and print one command that links them."""
     for site in sites if unlinked else ():
         site.journal.named_together = {each.name for each in sites}
+        site.journal.was_named_without_flags = not _has_flags(site) and site.options.link_joined is None
     contexts = (str(site) for site in sites if any(site in pair for pair in unlinked))
     command = peerd_command("join", contexts, "--link-joined", *sites[0].access)
     _note_unlinked(plan, sites, unlinked, f"run `{command}`")

@@ -9,7 +9,6 @@ from peerd.operate.clusters import peerd_command
 from peerd.operate.join import (
     access,
     card_peers,
-    choices,
     choosing,
     entrance,
     gateways,
@@ -134,10 +133,9 @@ async def _next_steps(plan: Plan, sites: Sequence[Site], files: Sequence[CardPee
     if waiting := [(site, file) for site in sites for file in files if not card_peers.trusts(file, site)]:
         return [card_peers.exchange(*pair) for pair in waiting]
     if len(sites) == 1 and not files and not await linking.read_links(first):
-        flags: tuple[str, ...] = "--image", first.journal.image or "IMAGE", "--set-istiod-flags"
-        if names := first.journal.choices.get(choices.GLOBAL_NAMES.name):
-            flags += "--global-names", names
-        again = peerd_command("join", (str(first), "OTHER"), *flags, *options)
+        again = peerd_command(
+            "join", (str(first), "OTHER"), "--image", first.journal.image or "IMAGE", *options
+        )
         card = card_peers.card_command(first)
         return [
             f"{first} has no link yet. To add a cluster, run `{again}`",

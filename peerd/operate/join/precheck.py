@@ -104,7 +104,7 @@ def _installed(site: Site) -> Finding:
 def _needed_flags(site: Site) -> Iterator[str]:
     flags, obstacle = istiod.wrong_flags(site, site.istio.istiods[0])
     if flags and not obstacle:
-        yield f"{site}: istiod needs {', '.join(flags)}; --set-istiod-flags sets that"
+        yield f"{site}: istiod needs {', '.join(flags)}; `peerd join` sets that"
 
 
 def _remark(note: str) -> Finding:

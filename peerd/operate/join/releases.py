@@ -9,6 +9,7 @@ import msgspec
 
 from peerd import __version__
 from peerd.kube.resources import CRD, SECRET
+from peerd.model.balancers import is_private_by_default
 from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import fit, readiness, script
@@ -36,8 +37,10 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
     own, kept = _choose_values(site, live.values)
     if choices.INTERNAL.read(own) == choices.ON:  # the file undoes an earlier --no-internal-load-balancer
         kept = choices.without_public_scheme(kept)
+    elif choices.INTERNAL.read(own) == choices.OFF and is_private_by_default(live.service):
+        kept = choices.without_internal_marks(kept)  # the file undoes the default
     wanted = _install_file(site, own)
-    if not (planned := _releases(plan, site, wanted, kept)):
+    if not (planned := _releases(plan, site, wanted, kept, live)):
         return None
     after = _values_of(planned)
     entrance.check(plan, site, live.values, after)
@@ -86,9 +89,8 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
         lines = [f"{'Downgrade' if images.is_downgrade(site, live) else 'Upgrade'} {title}", *changes]
         effect = "if the gateway's Pods change, open connections through it end"
     else:
-        chosen = (
-            each.flag(each.of(after), str(site)) for each in choices.ALL if each.name in journal.choices
-        )
+        named = {*journal.choices, *([choices.INTERNAL.name] if choices.INTERNAL.read(after) else [])}
+        chosen = (each.flag(each.of(after), str(site)) for each in choices.ALL if each.name in named)
         lines = [f"Install {title}", *(f"with {flag}" for flag in chosen), *values.changes({}, wanted.values)]
         effect = "waypoints of global Services may drain their open connections"
     plan.add(site, "\n".join(lines), effect, *actions)
@@ -96,16 +98,21 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
 
 
 async def plan_releases(plan: Plan, site: Site, charts: str, sites: Sequence[Site]) -> Values | None:
-    """Plan both releases from the command line alone, so that the same command prints the same file."""
+    """Plan both releases from the command line and the defaults that the cluster has.
+
+    So the same command prints the same file, before and after it is applied.
+    """
     if site.journal.image:
         plan.notes.append(
             f"{site}: `peerd join` installed peerd; copy the Helm values that must stay to --values"
         )
-    site.journal.image, site.journal.choices = site.options.image, choosing.asked(site)
+    installed = {each: await read_objects(each, {}) for each in sites if each.peerd or each is site}
+    live, names = installed[site], choosing.names_in_file(site, installed)
+    site.journal.image, site.journal.choices = site.options.image, names | choosing.asked(site)
     wanted = msgspec.structs.replace(_install_file(site, values.given(site) or {}), charts=charts)
-    if not (planned := _releases(plan, site, wanted, _found(site))):
+    if not (planned := _releases(plan, site, wanted, _found(site), live)):
         return None
-    after, live = _values_of(planned), await read_objects(site, {})
+    after = _values_of(planned)
     entrance.check(plan, site, {}, after)
     _check(plan, site, live.running, after)
     await asyncio.to_thread(_report, plan, site, "--values", partial(fit.check_values, planned))
@@ -125,7 +132,7 @@ async def plan_releases(plan: Plan, site: Site, charts: str, sites: Sequence[Sit
     return after
 
 
-def _releases(plan: Plan, site: Site, wanted: InstallFile, kept: Values) -> tuple[Release, ...]:
+def _releases(plan: Plan, site: Site, wanted: InstallFile, kept: Values, live: Live) -> tuple[Release, ...]:
     """Return peerd's releases, or none after a refusal."""
     if not wanted.image:
         plan.refuse(site, _NO_IMAGE)
@@ -135,7 +142,7 @@ def _releases(plan: Plan, site: Site, wanted: InstallFile, kept: Values) -> tupl
     except InvalidInstallFileError as error:
         plan.refuse(site, f"--values: {error}")
         return ()
-    chosen = choices.apply(site.journal.choices, _values_of(ours))
+    chosen = entrance.with_default(live, choices.apply(site.journal.choices, _values_of(ours)))
     return tuple(msgspec.structs.replace(release, values=chosen[release.name]) for release in ours)
 
 
@@ -154,9 +161,8 @@ def _upgrades(site: Site, wanted: InstallFile, planned: tuple[Release, ...]) -> 
 def _check(plan: Plan, site: Site, before: Values, after: Values) -> None:
     entrance.warn(plan, site, before, after)
     choosing.warn(plan, site, before, after)
-    is_asked = choices.GLOBAL_NAMES.of(after) == "asked"
     if not site.options.image_is_stand_in:
-        _report(plan, site, "--image", partial(fit.check_image, site.journal.image, has_asked_names=is_asked))
+        _report(plan, site, "--image", partial(fit.check_image, site.journal.image))
 
 
 def _report(plan: Plan, site: Site, option: str, check: Callable[[], str]) -> None:

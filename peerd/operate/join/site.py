@@ -41,7 +41,8 @@ class Options(Record, frozen=True):
     """Whether `image` is another program's, which only lets a dry run try the Pods."""
     values: dict[str, Any] | None = None
     names: dict[str, str] = {}
-    set_flags: bool = False
+    set_flags: bool | None = None
+    """Whether the plan may change istiod's flags. None is a yes that the user has not written."""
     internal: bool | None = None
     local_hop: bool | None = None
     global_names: str = ""

@@ -29,21 +29,27 @@ _EFFECT = f"Services with {keys.TAKEOVER} get the endpoints of peers; no further
 
 
 async def plan_rules(plan: Plan, site: Site) -> None:
-    """Plan to add the rules where the command may, and print the values with which they last."""
-    trees = await _lacking(site)
-    if ours := [tree for tree in trees if site.options.set_flags and _can_edit(tree, with_rules)]:
+    """Plan to add the rules where the command may, and print the values with which they last.
+
+    That happens only if a Service needs them. `--set-istiod-flags` also adds them in advance.
+    """
+    is_used = await _has_takeovers(site)
+    trees = await _lacking(site) if is_used or site.options.set_flags else []
+    if ours := [
+        tree for tree in trees if site.options.set_flags is not False and _can_edit(tree, with_rules)
+    ]:
         plan.add(site, f"Add {_RULES} to {_names(ours)}", _EFFECT, *_writes(site, ours, with_rules))
-    for tree in trees:
+    for tree in trees if is_used else ():
         fault = "loses its rules in an upgrade of Istio" if tree in ours else "lacks its rules"
         plan.chores.append(
-            f"{site}: if you use {keys.TAKEOVER}, {_names([tree])} {fault}; add {_values_with(tree)}"
+            f"{site}: {keys.TAKEOVER} is in use, and {_names([tree])} {fault}; add {_values_with(tree)}"
         )
 
 
 async def plan_values(plan: Plan, site: Site) -> None:
     """Plan the missing rules as a step for istiod's owner. Refuse an image that would misread them."""
-    for tree in await _lacking(site):
-        plan.add(site, f"If you use {keys.TAKEOVER}, add {_values_with(tree)}", "")
+    for tree in await _lacking(site) if await _has_takeovers(site) else ():
+        plan.add(site, f"For {keys.TAKEOVER}, add {_values_with(tree)}", "")
     if _misreads(site, site.options.image):
         _refuse_downgrade(plan, site, await _having(site))
 
@@ -115,8 +121,7 @@ async def _lacking(site: Site) -> list[Tree]:
     trees = [
         tree for tree in await _config_maps(site) if rules_in(_mesh(tree)) and missing_rules(_mesh(tree))
     ]
-    is_wanted = trees and (site.options.set_flags or await _has_takeovers(site))
-    return trees if is_wanted and await _opens_nothing(site) else []
+    return trees if trees and await _opens_nothing(site) else []
 
 
 async def _has_takeovers(site: Site) -> bool:

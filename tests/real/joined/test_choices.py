@@ -25,10 +25,10 @@ def _choices(cluster):
 
 @pytest.mark.timeout(1800)
 def test_choices_are_made_kept_and_undone(apart):
-    first = f"--image {NEW_IMAGE} --set-istiod-flags --global-names asked --values small.yaml"
+    first = f"--image {NEW_IMAGE} --values small.yaml"
     private = {"internal", "hop"}
     for flags, expected in (
-        (f"{first} --local-hop --internal-load-balancer", [private] * 3),
+        (f"{first} --local-hop", [private] * 3),
         ("--node-ports west", [private, {"NodePort", "hop"}, private]),
         ("--no-node-ports west --no-local-hop --no-internal-load-balancer", [{"public"}] * 3),
     ):

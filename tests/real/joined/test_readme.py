@@ -57,10 +57,8 @@ def test_the_readme_and_what_peerd_prints_lead_to_a_call_across_clusters(newcome
     label_west, _forgotten, call = readme("kubectl")
     assert "AMBIENT_ENABLE_MULTI_NETWORK" in run(check)
 
-    join = join.replace(" --set-istiod-flags", "")
     join = again(join, run(f"{join} <<< y", code=1))
-    join = again(join, run(f"{join} <<< y", code=1))
-    assert join.endswith(" --set-istiod-flags --node-ports west")
+    assert join.endswith(" --node-ports west")
     status = next_command(run(f"{join} <<< y"))
     assert [service["spec"]["type"] for service in newcomer.west.gateways("service")] == ["NodePort"]
 

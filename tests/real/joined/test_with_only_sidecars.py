@@ -47,7 +47,7 @@ def without_ambient(team):
         for chart in ("cni", "ztunnel"):
             istio.install(north, "north", "flat" if team.is_flat else "north-net", only=chart)
         team.open_shop(north)
-        team.run(f"peerd join --contexts {','.join(ROLES)} --set-istiod-flags <<< y")
+        team.run(f"peerd join --contexts {','.join(ROLES)} <<< y")
         answered_by(north, ordinary(REMOTE), {team.west.context})
 
 
@@ -55,7 +55,7 @@ def without_ambient(team):
 def test_a_cluster_with_only_sidecars_joins_and_calls_pass_both_ways(without_ambient):
     team = without_ambient
     east, west, north = team.clusters
-    flags = f"--image {NEW_IMAGE} --set-istiod-flags --global-names asked"
+    flags = f"--image {NEW_IMAGE}"
     team.run(f"peerd join --contexts {','.join(ROLES)} {flags} <<< y")
 
     def server(cluster):

@@ -23,7 +23,8 @@ from peerd.identity import pem
 from peerd.identity.ca_create import make_cluster_ca, make_root
 from peerd.kube.base import ApiUnreachableError, Response
 from peerd.kube.client import KubeClient
-from peerd.model.keys import SERVICE_TYPE
+from peerd.model.balancers import default_annotations, is_private_by_default
+from peerd.model.keys import PRIVATE_BY_DEFAULT, SERVICE_TYPE
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, MirrorView, mirror_secret
 from peerd.model.mode import RunMode
 from peerd.operate.clusters import Cluster
@@ -214,6 +215,9 @@ class IstioCluster(Cluster):
         given = self.releases["peering"]["eastwest"].get("service", {})
         ours = given.get("metadata", {}).get("annotations", {})
         kind = "NodePort" if annotation(gateway, SERVICE_TYPE.name) == "nodeport" else "LoadBalancer"
+        if is_private_by_default(service):
+            added = default_annotations(ours, given.get("spec", {})) if kind == "LoadBalancer" else {}
+            ours = ours | added | {PRIVATE_BY_DEFAULT: "true"}
         if not service or service["spec"]["type"] != kind:
             private = "10.1.0.1" if self.internal_annotation in ours else self.public_address
             self.address = "10.2.0.1" if kind == "NodePort" else private

@@ -4,6 +4,7 @@ import asyncio
 from random import Random
 
 import msgspec
+import pytest
 
 from peerd.gateway.controller import GatewayController
 from peerd.gateway.subset_addresses import REST_SECONDS
@@ -11,7 +12,8 @@ from peerd.kube.base import Response
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.writer import Writer
-from peerd.model.keys import ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATIONS
+from peerd.model import balancers
+from peerd.model.keys import HAS_QUOTA, ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.subset_addresses import RemoteGroup
@@ -113,6 +115,113 @@ async def test_a_namespace_without_a_role_holds_up_no_other():
         rig.faults.without = {"istio-system"}
         await asyncio.sleep(20)
         assert rig.runs() == {"istio-system"}
+
+
+def is_private(rig):
+    annotations = rig.server.objects("Service")["edge", "eastwest"]["metadata"].get("annotations", {})
+    found = {balancers.INTERNAL.items() <= annotations.items(), bool(balancers.internal_marks(annotations))}
+    assert len(found) == 1, annotations
+    return found.pop()
+
+
+@pytest.mark.parametrize(
+    ("service", "private"),
+    [
+        ("{}", True),
+        ("spec: {loadBalancerSourceRanges: [10.0.0.0/8], loadBalancerIP: 10.0.0.8}", True),
+        ("metadata: {annotations: {networking.gke.io/load-balancer-type: Internal}}", True),
+        (f"metadata: {{annotations: {{{balancers.AWS_SCHEME}: internet-facing}}}}", False),
+        (
+            "metadata: {annotations: {service.beta.kubernetes.io/azure-load-balancer-internal: 'false'}}",
+            False,
+        ),
+        ("metadata: {annotations: {cloud.google.com/l4-rbs: enabled}}", False),
+        ("spec: {loadBalancerClass: networking.gke.io/l4-regional-external}", False),
+        ("spec: {loadBalancerIP: 34.0.0.8}", False),
+        ("spec: {type: NodePort}", False),
+    ],
+)
+@virtual
+async def test_a_new_load_balancer_is_private_unless_its_parameters_ask(service, private):
+    rig = Rig()
+    rig.parameters("edge", {"service": service})
+    for _ in ("first process", "second process"):
+        rig.again()
+        rig.gateway("edge", parameters="edge")
+        async with rig.running():
+            await asyncio.sleep(20)
+        assert is_private(rig) == private
+
+
+@pytest.mark.parametrize(("former_type", "private"), [("LoadBalancer", False), ("NodePort", True)])
+@virtual
+async def test_a_load_balancer_of_an_earlier_release_stays_as_it_is(former_type, private, monkeypatch):
+    rig = Rig()
+    rig.parameters("edge", {"service": f"spec: {{type: {former_type}}}"})
+    rig.gateway("edge", parameters="edge")
+    with monkeypatch.context() as earlier:
+        earlier.setattr("peerd.gateway.controller.is_private_by_default", lambda *_: False)
+        async with rig.running():
+            await asyncio.sleep(20)
+    rig.again()
+    rig.parameters("edge", {})
+    rig.gateway("edge", parameters="edge")
+    async with rig.running():
+        await asyncio.sleep(20)
+        assert is_private(rig) == private
+        rig.server.delete("Service", "edge", "eastwest")
+        await asyncio.sleep(60)
+        assert is_private(rig) == private
+
+
+@virtual
+async def test_a_service_that_is_refused_at_first_is_still_private():
+    rig = Rig()
+    rig.faults.invalid = "services"
+    rig.gateway("edge")
+    async with rig.running():
+        await asyncio.sleep(20)
+        rig.faults.invalid = ""
+        await asyncio.sleep(120)
+    assert is_private(rig)
+
+
+@pytest.mark.parametrize(
+    ("namespace", "ours", "has_quota", "named", "expected"),
+    [
+        ("edge", "system-cluster-critical", False, "{}", "system-cluster-critical"),
+        ("edge", "system-cluster-critical", False, "{priorityClassName: own}", "own"),
+        ("edge", "", False, "{}", None),
+        ("trusted", "system-cluster-critical", False, "{}", None),
+        ("trusted", "system-cluster-critical", True, "{}", "system-cluster-critical"),
+        ("trusted", "mesh", False, "{}", "mesh"),
+    ],
+)
+@virtual
+async def test_gateways_have_peerds_priority_where_gke_admits_it(namespace, ours, has_quota, named, expected):
+    rig = Rig()
+    rig.again(priority_class=ours)
+    rig.parameters(namespace, {"deployment": f"spec: {{template: {{spec: {named}}}}}"})
+    tree = a_gateway("eastwest", parameters="edge")
+    tree["metadata"] |= {"namespace": namespace, "annotations": {HAS_QUOTA: "true"} if has_quota else {}}
+    rig.controller.object(ObjectKey(namespace, "eastwest"), msgspec.convert(tree, Gateway))
+    async with rig.running():
+        await asyncio.sleep(20)
+    pod = rig.server.objects("Deployment")[namespace, "eastwest"]["spec"]["template"]["spec"]
+    assert pod.get("priorityClassName") == expected
+
+
+@virtual
+async def test_a_preemption_policy_needs_its_class():
+    rig = Rig()
+    rig.gateway("edge", parameters="edge")
+    async with rig.running():
+        for more, runs in (("", set()), (", priorityClassName: own", {"edge"})):
+            rig.parameters(
+                "edge", {"deployment": f"spec: {{template: {{spec: {{preemptionPolicy: Never{more}}}}}}}"}
+            )
+            await asyncio.sleep(20)
+            assert (rig.runs(), "preemptionPolicy" in rig.problem("edge")) == (runs, not runs)
 
 
 @virtual

@@ -3,9 +3,11 @@
 import itertools
 import re
 
+import pytest
+
 from tests.support.fakes.running_istio import REMOTE, ca_files, recorded, secret, self_signed
 
-JOIN = "join --contexts east,west --image peerd:1 --set-istiod-flags"
+JOIN = "join --contexts east,west --image peerd:1"
 LEAVE = "leave --contexts east,west"
 GENERATE = "join --contexts east,west --image peerd:1 --generate --dir ."
 FLUX, ARGO = (
@@ -16,6 +18,15 @@ FLUX, ARGO = (
 def apart(meshes, *names):
     """Meshes with the defaults of Istio's charts."""
     return [meshes.add(name, *recorded("default"), self_signed(name)) for name in names or ("east", "west")]
+
+
+def join_as_before(meshes, line):
+    """Join as release 0.12.0 did, whose values and gateways had no word about load balancers and names."""
+    with pytest.MonkeyPatch.context() as earlier:
+        earlier.setattr("peerd.operate.join.entrance.with_default", lambda _live, state: state)
+        earlier.setattr("peerd.operate.join.choosing.choose", lambda _plan, _installed: None)
+        earlier.setattr("tests.support.fakes.running_istio.is_private_by_default", lambda _service: False)
+        return succeed(meshes, line)
 
 
 def with_secrets(meshes, version="1.30.3"):

@@ -66,7 +66,12 @@ def install(tmp_path, monkeypatch):
         ({"FAIL": "kubectl get secret*", "ca": "peerd: {certificates: .}"}, "with a cluster's CA"),
         ({"FAIL": "kubectl get secret*", "ca": "caAddress: ca:443"}, "needs the secret istiod-tls in"),
         (
-            {"FAIL": "kubectl get secret*", "ca": "", "ARGUMENTS": "--mode=standalone --ca-addr=ca:443"},
+            {
+                "FAIL": "kubectl get secret*",
+                "ca": "",
+                "ARGUMENTS": "--mode=standalone --ca-addr=ca:443",
+                "NETWORK": "a",
+            },
             "caAddress: is missing, but peerd uses an external CA here",
         ),
         ({"FAIL": "kubectl get configmap*", "ca": "caAddress: ca:443"}, "install the CA first"),
@@ -215,8 +220,8 @@ def test_a_cluster_gets_the_newest_gateway_api_that_it_accepts(install, kubernet
     ("tag", "fields", "code"),
     [
         ("0.4.0", "", 1),
-        ("0.5.0", "values: {peerd: {settings: {global-names: asked}}}", 1),
-        ("0.5.0", "", 0),
+        ("0.5.0", "", 1),
+        ("0.6.0", "", 0),
         ("99.0.0", "", 0),
     ],
 )

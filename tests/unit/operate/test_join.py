@@ -46,7 +46,6 @@ def test_default_meshes_keep_their_ca_and_their_names(meshes):
             "Create Secret",
             "Add the root",
             "Create ProxyConfig",
-            "Add rules",
             "Restart istiod",
             "Install peerd",
         ),
@@ -56,7 +55,7 @@ def test_default_meshes_keep_their_ca_and_their_names(meshes):
     assert east.get("Secret", "cacerts")["data"].items() > self_signed("east")["data"].items()
     assert flags(east).items() > {("CLUSTER_ID", "Kubernetes"), ("AMBIENT_ENABLE_MULTI_NETWORK", "true")}
     assert east.releases["peerd"]["clusterId"] == "east"
-    assert east.releases["peerd"]["settings"] == {"ca-cluster-id": "Kubernetes"}
+    assert east.releases["peerd"]["settings"] == {"ca-cluster-id": "Kubernetes", "global-names": "asked"}
     assert east.restarts == ["istiod", "ztunnel", "waypoint"]
     assert "nothing to do" in succeed(meshes, "join --contexts east,west")
     assert steps(succeed(meshes, "join --contexts east,west --image peerd:2")) == [
@@ -98,7 +97,7 @@ HELMS_MARK = '"operator.istio.io/component"'
 ISTIOCTL, FLUX = (
     {HELMS_MARK: f'"{key}"'} for key in ("operator.istio.io/version", "helm.toolkit.fluxcd.io/name")
 )
-NO_FLAGS = JOIN.removesuffix(" --set-istiod-flags")
+NO_FLAGS = f"{JOIN} --no-set-istiod-flags"
 
 
 @pytest.mark.parametrize(

@@ -10,9 +10,9 @@ from peerd.model.keys import LOCAL_HOP, SERVICE_TYPE
 from peerd.operate.install.running_istio import argument
 from peerd.operate.trees import annotation
 from tests.support.fakes.running_istio import SYSTEM, Meshes
-from tests.unit.operate.joining import JOIN, apart, refusal, steps, succeed
+from tests.unit.operate.joining import JOIN, apart, join_as_before, refusal, steps, succeed
 
-AGAIN, ALL = "join --contexts east,west", "join --contexts east,west,north --set-istiod-flags"
+AGAIN, ALL = "join --contexts east,west", "join --contexts east,west,north"
 INTERNAL, PUBLIC = "--internal-load-balancer", "--no-internal-load-balancer"
 GKE = "networking.gke.io/load-balancer-type"
 
@@ -69,10 +69,11 @@ def test_a_choice_outlasts_an_interruption_reaches_a_new_cluster_and_is_undone(m
     succeed(meshes, JOIN)
     assert f"north: gets {flag.split()[0]}" in succeed(meshes, ALL)
     assert all(map(has_it, clusters))
-    assert f"runs with {flag.split()[0]}" in succeed(meshes, "join --context east --image peerd:1 --generate")
+    generated = succeed(meshes, "join --context east --image peerd:1 --generate")
+    assert (f"runs with {flag.split()[0]}" in generated) == (has_it in {has_hop, has_node_ports})
     succeed(meshes, f"{ALL} {undo}")
     assert not any(map(has_it, clusters))
-    assert dialled(east, "west") == [west.public_address]
+    assert dialled(east, "west") == [west.address]
     assert succeed(meshes, ALL).endswith("There is nothing to do.\n")
 
 
@@ -88,20 +89,21 @@ def test_a_choice_outlasts_an_interruption_reaches_a_new_cluster_and_is_undone(m
                 "azure-load-balancer-internal",
             )
         ),
+        "service.kubernetes.io/ibm-load-balancer-cloud-provider-ip-type",
         "unknown",
     ],
 )
 def test_each_cloud_finds_its_annotation_or_the_end_names_the_public_address(meshes, name):
     (east,) = apart(meshes, "east")
     east.internal_annotation, east.public_address = name, "192.0.3.1"
-    end = succeed(meshes, f"{JOIN.replace(',west', '')} {INTERNAL}").partition("Done.")[2]
+    end = succeed(meshes, JOIN.replace(",west", "")).partition("Done.")[2]
     assert ("PUBLIC ADDRESS 192.0.3.1" in end) == (not is_internal(east)) == (name == "unknown")
 
 
 @pytest.mark.parametrize("fail_at", range(3, 19, 3))
 def test_a_public_load_balancer_is_replaced_and_the_links_follow(meshes, fail_at):
     east, west = apart(meshes)
-    succeed(meshes, JOIN)
+    join_as_before(meshes, JOIN)
     assert "Move the gateway" in steps(meshes.run(f"{AGAIN} {INTERNAL}", fail_at=fail_at).output)
     succeed(meshes, AGAIN)
     assert dialled(east, "west") == dialled(west, "east") == ["10.1.0.1"]
@@ -137,10 +139,42 @@ def test_a_change_by_hand_is_named_and_stays_until_the_flag_is_given(meshes, fla
     assert "Note" not in succeed(meshes, AGAIN)
 
 
+def test_clusters_of_an_earlier_release_keep_their_values_and_a_new_one_is_private(meshes):
+    east, _, north = apart(meshes, "east", "west", "north")
+    join_as_before(meshes, JOIN)
+    before = (
+        east.releases["peering"],
+        east.releases["peerd"]["settings"],
+        east.get("Service", "peering")["metadata"]["uid"],
+    )
+    file = succeed(meshes, "join --context east --image peerd:2 --generate")
+    assert ("load-balancer" in file, "global-names" in file) == (False, False)
+    succeed(meshes, f"{AGAIN} --image peerd:2")
+    succeed(meshes, ALL)
+    assert (
+        east.releases["peering"],
+        east.releases["peerd"]["settings"],
+        east.get("Service", "peering")["metadata"]["uid"],
+    ) == before
+    assert (is_internal(east), is_internal(north)) == (False, True)
+    assert north.releases["peerd"]["settings"]["global-names"] == "on"
+
+
+def test_a_file_can_ask_for_the_public_address_that_the_default_withheld(meshes, tmp_path):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    assert is_internal(east)
+    assert has_asked_names(east)
+    line = AGAIN + gateway_values(tmp_path, service={"metadata": {"annotations": balancers.PUBLIC}})
+    assert "MORE CLIENTS" in refusal(meshes, f"{line} --yes")
+    succeed(meshes, line)
+    assert east.address == east.public_address
+
+
 def test_if_the_others_differ_a_new_cluster_is_internal_and_says_what_it_lacks(meshes):
     *_, north = apart(meshes, "east", "west", "north")
     succeed(meshes, JOIN)
-    succeed(meshes, f"join --context east {INTERNAL} --local-hop")
+    succeed(meshes, f"join --context east {PUBLIC} --local-hop")
     assert "north: gets --no-local-hop" in succeed(meshes, ALL)
     assert (is_internal(north), has_hop(north)) == (True, False)
 
@@ -158,13 +192,13 @@ def test_a_peerd_of_another_owner_takes_only_the_flags_that_it_has_already(meshe
     succeed(meshes, f"{JOIN} --local-hop")
     east.api.delete("Secret", SYSTEM, "peerd-join")
     succeed(meshes, "join --context east --local-hop --dry-run")
-    assert f"{INTERNAL}: `peerd join` did not install" in refusal(meshes, f"join --context east {INTERNAL}")
+    assert f"{PUBLIC}: `peerd join` did not install" in refusal(meshes, f"join --context east {PUBLIC}")
 
 
 @pytest.mark.parametrize("how", ["", " --generate"])
 def test_an_annotation_that_the_load_balancer_would_not_get_is_refused(meshes, tmp_path, how):
     apart(meshes, "east")
-    line = JOIN.replace(",west", "") + how + gateway_values(tmp_path, annotations={GKE: "Internal"})
+    line = JOIN.replace(",west", "") + how + gateway_values(tmp_path, annotations={GKE: "External"})
     assert f"{GKE}; move it to peering.eastwest.service.metadata.annotations" in refusal(meshes, line)
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.fakes.running_istio import SYSTEM, Meshes, tree_of
-from tests.unit.operate.joining import JOIN, apart, refusal, succeed
+from tests.unit.operate.joining import JOIN, apart, join_as_before, refusal, succeed
 
 RANGES = "service: {spec: {loadBalancerSourceRanges: [10.0.0.0/8]}}"
 GATEWAY_API = "gateway.networking.k8s.io/v1"
@@ -16,7 +16,7 @@ def meshes(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     meshes = Meshes(monkeypatch)
     apart(meshes)
-    succeed(meshes, JOIN)
+    join_as_before(meshes, JOIN)
     return meshes
 
 

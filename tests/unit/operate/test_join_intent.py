@@ -11,7 +11,7 @@ from peerd.model.versions import numbers
 from tests.support.fakes.running_istio import Meshes, root_pem
 from tests.unit.operate.joining import JOIN, apart, refusal, steps, succeed
 
-FIRST = "--image peerd:1 --set-istiod-flags"
+FIRST = "--image peerd:1"
 STAR = "join --contexts hub,one,two"
 THIS, NEXT = __version__, f"{numbers(__version__)[0]}.{numbers(__version__)[1] + 1}.0"
 
@@ -75,6 +75,14 @@ def test_joined_clusters_can_still_be_linked_also_after_an_interruption(meshes, 
     assert meshes.run(line, fail_at=2).exit_code
     succeed(meshes, line)
     assert (links(one), links(two)) == ({"hub", "two"}, {"hub", "one"})
+
+
+def test_repeating_the_run_that_added_a_cluster_links_no_spokes_although_it_has_no_flag(meshes):
+    one, _ = star(meshes)
+    apart(meshes, "north")
+    for _ in range(2):
+        succeed(meshes, f"{STAR},north")
+    assert links(one) == {"hub", "north"}
 
 
 def test_the_note_names_a_command_that_links_and_the_flag_keeps_a_run_without_changes_from_it(meshes):
@@ -215,8 +223,8 @@ def test_adding_a_cluster_changes_the_others_image_only_for_a_newer_one(
 
 def test_the_next_lines_have_the_readmes_commands(meshes):
     apart(meshes)
-    alone = succeed(meshes, f"join --context east {FIRST} --global-names asked")
-    assert f"`peerd join --contexts east,OTHER {FIRST} --global-names asked`" in alone.splitlines()[-2]
+    alone = succeed(meshes, f"join --context east {FIRST}")
+    assert f"`peerd join --contexts east,OTHER {FIRST}`" in alone.splitlines()[-2]
     label = "`kubectl --context east --namespace NAMESPACE label service NAME istio.io/global=true`"
     assert label in succeed(meshes, JOIN).splitlines()[-2]
     last = succeed(meshes, "leave --context west --peers east").splitlines()[-1]

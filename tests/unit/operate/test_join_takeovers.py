@@ -8,8 +8,9 @@ from peerd.operate.join.scope_rules import missing_rules, rules_in, with_rules, 
 from tests.support.fakes.running_istio import Meshes, tree_of
 from tests.support.rigs.addon import PROFILE
 from tests.support.rigs.newcomer import printed_values
-from tests.unit.operate.joining import JOIN, LEAVE, apart, refusal, steps, succeed, with_secrets
+from tests.unit.operate.joining import LEAVE, apart, refusal, steps, succeed, with_secrets
 
+JOIN = "join --contexts east,west --image peerd:1 --set-istiod-flags"
 AGAIN = "join --contexts east,west --set-istiod-flags"
 
 
@@ -29,6 +30,21 @@ def test_join_adds_the_rules_and_leave_restores_the_text(meshes):
     assert mesh(east) == with_rules(before) != before
     succeed(meshes, LEAVE)
     assert mesh(east) == before
+
+
+def take_over(cluster):
+    service = tree_of("v1", "Service", "reviews", "shop")
+    service["metadata"]["labels"] = {"solo.io/service-takeover": "true"}
+    cluster.api.put(service | {"spec": {}})
+
+
+def test_without_the_flag_only_a_cluster_that_uses_takeovers_hears_of_the_rules(meshes):
+    east, west = apart(meshes)
+    before, line = mesh(west), JOIN.removesuffix(" --set-istiod-flags")
+    assert "takeover" not in succeed(meshes, line)
+    take_over(east)
+    assert printed_rules(succeed(meshes, line))
+    assert (mesh(east), mesh(west)) == (with_rules(before), before)
 
 
 def test_neither_an_upgrade_nor_a_run_next_to_an_older_peerd_adds_the_rules(meshes):
@@ -101,6 +117,7 @@ def printed_rules(output):
 
 def test_the_printed_values_keep_the_owners_rules(meshes):
     (east,) = apart(meshes, "east")
+    take_over(east)
     own = "{scope: GLOBAL, namespaceSelector: {matchLabels: {shared: ''}}}, {scope: LOCAL}"
     upgrade_istio(east, f"meshConfig: {{serviceScopeConfigs: [{own}]}}")
     before, line = rules_in(mesh(east)), JOIN.replace(",west", "")
@@ -128,6 +145,7 @@ def test_generate_lists_the_whole_rules_once_a_service_asks_for_a_takeover(meshe
 
 def test_join_prints_the_repair_where_the_rules_have_replaced_istios_own(meshes):
     east, _ = apart(meshes)
+    take_over(east)
     values = yaml.safe_load(printed_rules(succeed(meshes, JOIN)))
     del values["meshConfig"]["serviceScopeConfigs"][0]
     upgrade_istio(east, yaml.safe_dump(values))
@@ -138,6 +156,7 @@ def test_join_prints_the_repair_where_the_rules_have_replaced_istios_own(meshes)
 @pytest.mark.parametrize("image", ["peerd:0.6.0", "peerd:0.6.0 --set-istiod-flags", "peerd:old --downgrade"])
 def test_a_downgrade_first_removes_the_rules_also_in_helms_format(meshes, image):
     east, west = apart(meshes)
+    take_over(east)
     before = rules_in(mesh(east))
     upgrade_istio(east, printed_rules(succeed(meshes, JOIN)))
     line = f"join --contexts east,west --image {image}"
@@ -151,6 +170,7 @@ def test_a_downgrade_first_removes_the_rules_also_in_helms_format(meshes, image)
 
 def test_a_downgrade_stops_until_git_has_removed_the_rules(meshes):
     east, _ = apart(meshes)
+    take_over(east)
     upgrade_istio(east, printed_rules(succeed(meshes, JOIN)), labels={"argocd.argoproj.io/instance": "istio"})
     line = "join --context east --image peerd:0.6.0"
     assert "for an export" in refusal(meshes, f"{line} --generate")
@@ -160,5 +180,6 @@ def test_a_downgrade_stops_until_git_has_removed_the_rules(meshes):
 
 def test_a_first_run_with_an_older_image_adds_no_rules(meshes):
     east, _ = apart(meshes)
+    take_over(east)
     succeed(meshes, f"{JOIN} --image peerd:0.6.0")
     assert "takeover" not in mesh(east)

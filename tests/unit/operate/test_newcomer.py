@@ -97,8 +97,7 @@ def test_a_missing_flag_and_no_load_balancer(meshes, monkeypatch, problem, wait)
     monkeypatch.setattr(readiness, "_look", look)
     monkeypatch.setattr(readiness, "_QUOTA_SECONDS", 0)
     east, west = apart(meshes)
-    join = JOIN.replace(" --set-istiod-flags", "")
-    join = again(join, refusal(meshes, join))
+    join = JOIN
     stuck = CliRunner().invoke(main, f"{join} --wait={wait}", input="y", catch_exceptions=False)
     assert stuck.exit_code == 1
     assert problem or "--node-ports west" in stuck.stdout, "it is said before the wait ends"

@@ -10,10 +10,11 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [list, watch]
-  # The snapshot of imports, and the peers' renewed CAs. Server-side apply needs both create and patch.
+  # The snapshot of imports, the peers' renewed CAs, and the defaults of the first start.
+  # Server-side apply needs both create and patch.
   - apiGroups: [""]
     resources: [configmaps]
-    resourceNames: [peerd-imports, peerd-issuers]
+    resourceNames: [peerd-imports, peerd-issuers, peerd-defaults]
     verbs: [get, create, patch]
   # The proof that a renewed CA is still this cluster's.
   - apiGroups: [""]

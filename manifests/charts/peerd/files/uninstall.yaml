@@ -53,5 +53,5 @@ rules:
     verbs: [list, delete]
   - apiGroups: [""]
     resources: [configmaps]
-    resourceNames: [peerd-imports, peerd-issuers]
+    resourceNames: [peerd-imports, peerd-issuers, peerd-defaults]
     verbs: [list, delete]

@@ -75,6 +75,9 @@ spec:
             {{- if eq .Values.size "xlarge" }}
             - --gateway-size=xlarge
             {{- end }}
+            {{- if ne (.Values.priorityClassName | default "") "system-cluster-critical" }}
+            - --gateway-priority-class={{ .Values.priorityClassName }}
+            {{- end }}
             {{- with .Values.gateways.namespaces }}
             - --gateway-namespaces={{ join "," . }}
             {{- end }}
@@ -110,6 +113,9 @@ spec:
             # This stays correct if a kustomize overlay changes the namespace.
             - name: PEERD_SYSTEM_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            {{- if and (eq .Values.mode "addon") (not (hasKey (.Values.settings | default dict) "global-names")) }}
+            - {name: PEERD_GLOBAL_NAMES_IF_NEW, value: asked}
+            {{- end }}
             {{- if include "peerd.standalone" . }}
             - {name: CLUSTER_ID, value: {{ .Values.clusterId | quote }}} # for Kiali only
             {{- end }}
