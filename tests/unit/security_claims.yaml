@@ -405,6 +405,9 @@ wider-export:
   - tests/unit/derive/test_audiences.py::test_a_wider_export_with_the_same_waypoint_is_a_way_round
   - tests/unit/derive/test_audiences.py::test_a_cluster_that_the_gateway_may_not_stop_is_named
 export-gaps: says what is not protected
+linked-clusters:
+  - tests/integration/test_linked_clusters.py::test_an_unlinked_cluster_is_refused_and_the_others_keep_their_streams
+  - tests/integration/test_linked_clusters.py::test_a_cluster_without_any_link_back_needs_the_operators_word
 one-way-example:
   - tests/integration/test_multicluster.py::test_a_one_way_link_holds_although_the_other_cluster_links_back
 importers-peer-port:
