@@ -66,7 +66,7 @@ def passes_waypoint(caller: Caller, service: Service, home: View, far: View) -> 
     """Whether the gateway of *far* lets the *caller* go past the waypoint of its *service*."""
     in_series = (each for each in _problems(service, far) if each.code in _IN_SERIES)
     pods = (pod for address in far.records.waypoints(service) for pod in waypoint.pods(far, None, address))
-    granted = dict(far.served.granted_clusters).get(service.hostname)  # an older peerd has only problems
+    granted = dict(far.served.granted_clusters).get(service.hostname)
     return passes_dead_waypoint(home, far) or (
         far.served.mode.has_istiod
         and any(share.cluster == home.cluster for share in far.served.shares)

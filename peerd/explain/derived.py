@@ -12,7 +12,7 @@ from peerd.derive.world import World
 from peerd.explain.facts import Call, Objects, Served, Tree, condition, dig
 from peerd.explain.hostnames import service_of
 from peerd.explain.view import View
-from peerd.model import forms, older_versions
+from peerd.model import forms
 from peerd.model.address import NetworkAddress, Port, Scope, Service, ServicePorts, Workload
 from peerd.model.authorization import Authorization
 from peerd.model.changes import AllocationChange, Change, ObjectChange
@@ -24,7 +24,7 @@ from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
 from peerd.model.service_details import DETAILS, ServiceDetails
-from peerd.publish.service_conditions import FEDERATED, NO_WAY, REACHABLE, ROUTED
+from peerd.publish.service_conditions import FEDERATED, NO_WAY, ROUTED
 from peerd.sources.decode import DecodeError, decode_checked
 from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload
@@ -190,10 +190,9 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
 
 
 def details_of(service: Tree | None) -> ServiceDetails:
-    """Return what the status of a Service says. An older peerd says it only in sentences."""
-    types = DETAILS, FEDERATED, ROUTED, REACHABLE
-    data, *sentences = (condition(service, each).get("message", "") for each in types)
+    """Return what the status of a Service says."""
+    data = condition(service, DETAILS).get("message", "")
     try:
         return msgspec.json.decode(data, type=ServiceDetails)
     except msgspec.DecodeError:
-        return older_versions.service_details(*sentences)
+        return ServiceDetails()

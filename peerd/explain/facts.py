@@ -7,7 +7,6 @@ from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.mode import RunMode
-from peerd.model.older_versions import with_code
 from peerd.model.record import Record
 from peerd.model.routing import PathQuality
 
@@ -85,7 +84,7 @@ class Served(Record, frozen=True, rename="camel"):
         return next((link for link in self.links if link.cluster == cluster), None)
 
     def problems_of(self, *objects: str) -> list[Diagnostic]:
-        return [with_code(problem) for problem in self.problems if problem.object in objects]
+        return [problem for problem in self.problems if problem.object in objects]
 
 
 class PodPort(Record, frozen=True, order=True):

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from peerd.model.record import Record
 
 UNLISTED = "Unlisted"
-"""The code of a problem that an older peerd or a plug-in reports."""
+"""The code of a problem that a plug-in reports."""
 
 INVENTORY_PLACE = "inventory "
 """The `where` of every problem of an inventory is this text and the inventory's name."""

@@ -11,7 +11,6 @@ import msgspec
 
 from peerd.model.diagnostic import UNLISTED, Diagnostic
 from peerd.model.problems.catalogue import PROBLEMS
-from peerd.model.service_details import ServiceDetails
 
 # Only the problems that a command selects by code. The first match counts.
 _PROBLEMS = {
@@ -89,32 +88,6 @@ def renewal_takes_hours(message: str) -> bool:
     The reason `Renewing` of a link stands for new certificates, and also for new Pods of a gateway.
     """
     return re.search("(is False:|;) calls work from", message) is not None
-
-
-def status_shows(problem: Diagnostic, status: str) -> bool:
-    """Return whether the messages of an object's conditions, joined in *status*, report the *problem*.
-
-    A status has the code after each problem. If it has none, only the problem's sentence can be compared.
-    """
-    if re.search(r"\[(error|warning|info) \w+\]", status):
-        return f" {problem.code}]" in status
-    return problem.message in status
-
-
-def service_details(federated: str, routed: str, reachable: str) -> ServiceDetails:
-    """Read a Service's details from the messages of these conditions."""
-    own = "".join(re.findall(r"(\S+) \(this cluster\)", federated))
-    exporters = ", ".join(re.findall(r"(?:served by clusters|no usable endpoint in) ([^;]+)", federated))
-    called = _clusters("".join(re.findall(" go to ([^;]+)", routed)[:1]))
-    return ServiceDetails(
-        cluster=own,
-        hosts=tuple(federated.partition(" is served by ")[0].split(", ")),
-        exporters=tuple(each for each in _clusters(exporters) if each != own),
-        called=tuple(each for each in called if each != "this cluster"),
-        called_here="this cluster" in called,
-        steered="the annotations in cluster" in routed,
-        bridged="the gateway bridges between" in reachable,
-    )
 
 
 def _first(patterns: Mapping[str, str], text: str) -> str:

@@ -42,7 +42,7 @@ def describe_loss(names: Sequence[NameRow], viewer: str, cluster: str) -> Iterat
             continue
         subsets += (
             f"subset {subset} of {name.host}"
-            for subset, clusters in (name.subsets or {}).items()
+            for subset, clusters in name.subsets.items()
             if cluster in clusters and left.keys().isdisjoint(clusters)
         )
         if sum(there) > (kept := sum(left.values())):
@@ -56,5 +56,3 @@ def describe_loss(names: Sequence[NameRow], viewer: str, cluster: str) -> Iterat
         yield from (f"{knows} {title}:", *(f"  {line}" for line in lines)) if lines else ()
     if not (alone or subsets or halved):
         yield f'{knows} each name keeps at least half of its ready Pods without "{cluster}".'
-    if any(name.subsets is None for name in names):
-        yield f'The peerd of "{viewer}" is too old to tell of subsets.'

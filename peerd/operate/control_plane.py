@@ -32,10 +32,6 @@ class PageError(CommandError):
     """A debug page could not be read. The message says why."""
 
 
-class NoSuchPageError(PageError):
-    """That peerd is older than the page."""
-
-
 class Replica(Record, frozen=True):
     """One Pod of peerd. `port` is its `--http-addr`."""
 
@@ -164,18 +160,14 @@ async def read_from_pod(
         try:
             return await forward.request("GET", path, params=query)
         except RequestError as error:
-            is_old = error.status == 404 and path.startswith("/debug/")
-            why = "this peerd is too old for that page; upgrade it" if is_old else error
             with errors_of(cluster.context):
-                raise (NoSuchPageError if is_old else PageError)(
-                    f"Pod/{namespace}/{pod} {path}: {why}"
-                ) from error
+                raise PageError(f"Pod/{namespace}/{pod} {path}: {error}") from error
 
 
 async def read_name_rows(
     cluster: Cluster, replica: Replica, gateways: Iterable[str] = ()
 ) -> list[dict[str, Any]]:
-    """Read all pages of `/debug/names`; raises PageError. An older peerd ignores the filter *gateways*."""
+    """Read all pages of `/debug/names`, or only the names through *gateways*; raises PageError."""
     names: list[dict[str, Any]] = []
     after = ""
     while True:

@@ -19,8 +19,6 @@ async def plan_one_way(source: Side, target: Side) -> list[Step]:
 
     Raises NotDoneError if either list cannot be changed.
     """
-    if source.overview.importers is None:
-        raise NotDoneError(f'the peerd of cluster "{source.name}" is too old for --one-way; upgrade it')
     own, other = await linked_from.system_namespace(source), await linked_from.system_namespace(target)
     caller = linked_from.as_caller(source)
     if annotation(other, IMPORTERS.name):

@@ -64,7 +64,7 @@ class Writer(Part, frozen=True):
 
 
 class Basics(Part, frozen=True, kw_only=True):
-    """What can be read from the page of every release. `network` is empty if it is not set."""
+    """What can be read even if the mode is not known. `network` is empty if it is not set."""
 
     cluster: str
     network: str
@@ -95,9 +95,9 @@ class Overview(Basics, frozen=True, kw_only=True):
     closing_rules: int = 0
     ca_address: str = ""  # of the CA that signs; empty if peerd does
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)
-    importers: tuple[str, ...] | None = None  # None: this peerd is too old to restrict them
+    importers: tuple[str, ...] = ()
     linked_from: tuple[KnownCluster, ...] | None = None  # None: this peerd admits clusters without a link
-    trusted_domains: tuple[TrustedDomain, ...] | None = None  # None: its peerd is too old for the list
+    trusted_domains: tuple[TrustedDomain, ...] | None = None
 
     def roots_of(self, trust_domain: str) -> tuple[str, ...]:
         """Return the SHA-256 of the roots that the CA or the mesh configuration has for *trust_domain*."""

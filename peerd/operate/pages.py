@@ -1,7 +1,7 @@
 """peerd's debug pages as records. overview.py has the page `overview`.
 
 A command may be older or newer than the peerd that it asks. So a record has only the fields that commands
-read, a field that an earlier release lacks has a default, and states and reasons stay texts.
+read, a field that the last release lacks has a default, and states and reasons stay texts.
 Times are RFC 3339, or empty.
 """
 
@@ -19,6 +19,7 @@ from peerd.model.routing import PathQuality, Reason
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, Replica, read_name_rows, read_page
 from peerd.operate.errors import errors_of
+from peerd.operate.oldest_release import refusal_of_older
 
 T = TypeVar("T")
 
@@ -38,6 +39,8 @@ class Page(Generic[T]):
 
     def decode(self, content: object) -> T:
         """Return the records in the page's JSON; raises OtherVersionError."""
+        if isinstance(content, dict) and (refusal := refusal_of_older(str(content.get("version")))):
+            raise OtherVersionError(refusal)
         try:
             return msgspec.convert(content, self.form)
         except msgspec.ValidationError as error:
@@ -59,7 +62,7 @@ class Part(Record, frozen=True, rename="camel"):
 
 
 class PeerRow(Part, frozen=True):
-    """One link, as one replica sees it. None means that a peerd is too old to say."""
+    """One link, as one replica sees it."""
 
     gateway: str
     cluster: str
@@ -71,13 +74,13 @@ class PeerRow(Part, frozen=True):
     last_heartbeat: str
     refused: dict[str, str]
     version: str = ""  # of the peer's peerd
-    drift: str | None = None
+    drift: str = ""
     told_addresses: tuple[str, ...] = ()
     told_control_addresses: tuple[str, ...] | None = None
     pinned_issuers: tuple[str, ...] = ()
+    follows_renewals: bool | None = None
     admitted_issuers: tuple[str, ...] = ()  # the CAs that may call us because of this link
     peer_network: str = ""  # as the peer names it
-    follows_renewals: bool | None = None
     draining: int = 0
     quality: PathQuality | None = None  # also None while the path is not measured
 
@@ -131,9 +134,9 @@ class NameRow(Part, frozen=True):
     namespace: str
     host: str
     clusters: tuple[ClusterRow, ...]
-    effect: str = ""  # empty if its peerd is too old to say
+    effect: str = ""
     trouble: TroubleRow | None = None
-    subsets: dict[str, tuple[str, ...]] | None = None
+    subsets: dict[str, tuple[str, ...]] = {}
 
 
 class Names(Part, frozen=True):

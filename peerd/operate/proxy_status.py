@@ -182,7 +182,7 @@ async def read_mesh(cluster: Cluster) -> list[Tree]:
 
 
 async def read_traffic(cluster: Cluster) -> Tree:
-    """Return the flows of the mesh, and the state of each cluster's totals. An older peerd has neither."""
+    """Return the flows of the mesh, and the state of each cluster's totals."""
     replicas = await running_replicas(cluster)
     page = await read_page(cluster, replicas[0], "traffic")
     return {"flows": page.get("flows"), "clusters": page.get("clusters", [])}

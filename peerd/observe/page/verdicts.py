@@ -160,7 +160,7 @@ def member(cluster: MeshCluster) -> Verdict:
     if cluster.unknown_since is not None:
         return Verdict(Level.UNKNOWN, "unknown", "it is not connected, so its last known data is shown")
     if cluster.view is None:
-        return Verdict(Level.INFO, "not shown", "it does not share its view, or its peerd is too old")
+        return Verdict(Level.INFO, "not shown", "it does not share its view")
     if cluster.trouble:
         first = cluster.trouble[0]
         text = f"its link to {some([each.cluster for each in cluster.trouble], most=1)}: {first.state}"

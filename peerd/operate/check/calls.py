@@ -10,7 +10,7 @@ from peerd.model.problems.base import Error, Warn
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.routing import FAULT_FIXES, LOSS_FIX, LOSSY, Effect, Reason
 from peerd.model.troubles import CallState
-from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh, UnknownError
+from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.operate.pages import NameRow, TroubleRow
 from peerd.operate.times import seconds_of
@@ -39,8 +39,6 @@ def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         return
     pages = pages or [here.page(AFFECTED_NAMES)]
     names = [name for page in pages for name in page.names]
-    if not all(name.effect for name in names):
-        raise UnknownError("this cluster's peerd is too old to say where calls go; upgrade it")
     findings = [*_of_troubles(names), *_of_faults([name for name in names if name.trouble is None])]
     yield line_of(sorted(findings, key=worst_first), "no fault of a cluster moves or stops calls")
 
@@ -68,7 +66,7 @@ def _of_troubles(names: Iterable[NameRow]) -> Iterator[Finding]:
 
 
 def _of_faults(names: Iterable[NameRow]) -> Iterator[Finding]:
-    """Yield the findings for an older peerd, which tells only the faults of clusters."""
+    """Yield the findings for names of which peerd tells only the faults of clusters."""
     groups: dict[TroubleRow, dict[str, NameRow]] = {}
     for name in names:
         state = CallState.NO_PATH if name.effect == Effect.FAILING else CallState.MOVED

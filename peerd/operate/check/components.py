@@ -1,6 +1,5 @@
 """Checks of the programs in a cluster: their settings, Pods and versions."""
 
-import re
 from collections.abc import Iterable, Iterator
 
 from peerd.explain.unready import why_unready
@@ -10,7 +9,7 @@ from peerd.model.istio_faults import version_of_image
 from peerd.model.printable import columns, some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.resource import AUTHORIZATION
-from peerd.model.versions import Version, dotted
+from peerd.model.versions import Version, dotted, numbers, tag_of
 from peerd.model.ztunnel_features import lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
@@ -24,7 +23,6 @@ from peerd.operate.trees import Tree, conditions, is_ready, key_of, label
 _START_SECONDS = 120.0
 """How long a new Pod may take to become ready."""
 _RESTART_SECONDS = 3600.0
-_MINOR = re.compile(r"1\.(\d+)")
 _OF_ISTIO = ("ztunnel", "istio-cni", "istiod")
 _PROGRAMS = {
     "peerd": "see peerd's Deployment; a cluster without Istio gets one from `peerd install`",
@@ -111,9 +109,8 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     own = sorted({basics.version for basics in here.pages(BASICS) if basics.version})
     known = {"peerd": own, **tags}
     text = ", ".join(f"{part} {' and '.join(used)}" for part, used in known.items() if used)
-    minors = {
-        int(match[1]): part for part, used in tags.items() for tag in used if (match := _MINOR.match(tag))
-    }
+    releases = {numbers(tag, at_start=True)[:2]: part for part, used in tags.items() for tag in used}
+    minors = {release[1]: part for release, part in releases.items() if release[:1] == (1,)}
     if minors and max(minors) - min(minors) > 1:
         problem = CheckProblem.VersionsFarApart.of(text, minors[min(minors)])
         yield line_of([found(problem, reason="Istio supports a gap of at most one minor version")])
@@ -162,7 +159,7 @@ def _tags(trees: Iterable[Tree]) -> list[str]:
         if version_of(tree) and not version_of_image(images[0]):
             tags.add(dotted(version_of(tree)))
         else:
-            tags.update(image.partition("@")[0].rpartition("/")[2].partition(":")[2] for image in images)
+            tags.update(map(tag_of, images))
     return sorted(tags - {""})
 
 

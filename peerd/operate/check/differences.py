@@ -56,9 +56,7 @@ def differences(mesh: Mesh) -> Iterator[Line]:
         try:
             pages[here.name] = here.page(Page("differences", _Page))
         except UnknownError as error:
-            is_old = any("overview" in replica.pages for replica in here.replicas)
-            fix = "upgrade its peerd: it may be too old to compare policies" if is_old else ""
-            findings.append(Finding(Level.UNKNOWN, f"not compared from {here.name}: {error}", fix=fix))
+            findings.append(Finding(Level.UNKNOWN, f"not compared from {here.name}: {error}"))
     views: dict[str, dict[str, _Service]] = {}
     for cluster, page in pages.items():
         for each in page.services:

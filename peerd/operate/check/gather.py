@@ -28,7 +28,6 @@ from peerd.operate.check.facts import (
 )
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import (
-    NoSuchPageError,
     PageError,
     Replica,
     find_replicas,
@@ -100,7 +99,7 @@ async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
             asyncio.gather(*(_list(cluster, query) for query in QUERIES.values())),
         )
         trusted = await component_namespaces(cluster, _ztunnel_accounts(replicas))
-    except (ApiError, ApiUnreachableError) as error:
+    except (ApiError, ApiUnreachableError, UnknownError) as error:
         return msgspec.structs.replace(facts, problem=str(error))
     answers = dict(zip(QUERIES, lists, strict=True))
     unknown = {name: each for name, each in answers.items() if isinstance(each, str)}
@@ -117,10 +116,10 @@ async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
 
 
 def _ztunnel_accounts(replicas: Iterable[ReplicaFacts]) -> Iterator[str]:
+    """Yield the accounts; raises UnknownError if a replica has a release that this command cannot read."""
     for replica in replicas:
-        with suppress(UnknownError):  # the checks report it
-            if basics := replica.page(BASICS):
-                yield from basics.ztunnel_accounts
+        if basics := replica.page(BASICS):
+            yield from basics.ztunnel_accounts
 
 
 async def _remote_secrets(cluster: Cluster, istiod: Tree) -> set[str]:
@@ -198,9 +197,7 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
         try:
             return await read_page(cluster, replica, page, **query)
         except PageError as error:
-            is_old = page == "mirrors" and isinstance(error, NoSuchPageError)
-            if not is_old and page not in {"mesh", "names", "differences"}:  # an older peerd has no such page
-                problems[page] = str(error)
+            problems[page] = str(error)
             return None
 
     pages = dict(zip(PAGES, await _in_turns(read, PAGES), strict=True))

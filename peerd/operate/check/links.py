@@ -242,8 +242,7 @@ def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
 
 
 def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    if any(row.drift is None for row in here.page(PEERS)):
-        raise UnknownError("peerd is too old to compare addresses; upgrade it")
+    here.page(PEERS)  # without an answer, nothing is known
     outdated = {each.object: each for each in here.diagnostics if each.code == LinkProblem.LinkOutdated.code}
     findings = []
     for link in here.links:

@@ -28,7 +28,6 @@ from peerd.publish.gateway_conditions import drained_in
 from peerd.publish.shared_services import VERDICTS
 
 _MOST_PEERS, _MOST_PROBLEMS, _MOST_COMMANDS, _VERSION_WIDTH = 8, 5, 3, 30
-_VERSIONS = {"": "unknown", "0.1.0": "before 0.5.0"}  # the first four releases all say 0.1.0
 _COLUMNS = ("PEER", "HEALTH", "LINK", "SERVICES", "VERSION", "RTT", "LOSS")
 _SENTENCES = {
     0: "The mesh is well",
@@ -224,7 +223,7 @@ def _written_state(link: Link) -> str:
 
 
 def _peer_version(link: Link, mesh: Mesh) -> str:
-    """Return what the peer has told. An older peerd does not pass that on, so then ask the peer's context."""
+    """Return what the peer has told. If the link has never worked, ask the peer's context."""
     told = {row.version for row in link.rows.values()} - {""}
     peer = None if told else mesh.find(link.cluster)
     return own_version(peer) if peer else _versions(told)
@@ -234,11 +233,11 @@ def own_version(here: ClusterFacts) -> str:
     try:
         return _versions({page.version for page in here.pages(BASICS)})
     except UnknownError:
-        return _VERSIONS[""]
+        return _versions(set())
 
 
 def _versions(told: set[str]) -> str:
-    return " and ".join(_VERSIONS.get(version, version[:_VERSION_WIDTH]) for version in sorted(told or {""}))
+    return " and ".join(version[:_VERSION_WIDTH] for version in sorted(told)) or "unknown"
 
 
 def _problems(report: Report, checks: Collection[str]) -> list[tuple[str, Finding]]:

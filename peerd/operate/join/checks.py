@@ -15,9 +15,11 @@ from peerd.operate.check.istio_releases import advice, support_warnings, version
 from peerd.operate.install import versions
 from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
 from peerd.operate.join import families, istiod, mesh_settings, roots, sidecars
+from peerd.operate.join.images import other_chart_version
 from peerd.operate.join.ingresses import unlabelled_ingresses
 from peerd.operate.join.replacement import global_services
 from peerd.operate.join.site import CardPeer, Other, Plan, Site, manager_of
+from peerd.operate.oldest_release import refusal_of_older
 from peerd.operate.trees import Tree, key_of
 
 _NAME_LENGTH = 40  # of a suggested name, which becomes part of other names
@@ -59,7 +61,7 @@ async def istio_faults(site: Site) -> list[str]:
 async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer]) -> bool:
     """Return whether planning can go on, which then finds the other obstacles too.
 
-    It cannot while the command may mistake one cluster for another, or peerd runs in another mode.
+    It cannot while the command may mistake one cluster for another, or peerd is too old or has another mode.
     """
     for site in sites:
         _check(plan, site)
@@ -73,6 +75,8 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
     await families.choose(sites)
     harmless = len(plan.problems)
     for site in sites:
+        if refusal := refusal_of_older(other_chart_version(site)):
+            plan.refuse(site, refusal)
         if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
             other = f"peerd runs there in mode {mode}; link it with `peerd multicluster link`"
             plan.refuse(site, refusal_of_removed(mode) or other)
@@ -148,7 +152,7 @@ def name_from(context: str, taken: Collection[str]) -> str:
 def _recognize(plan: Plan, site: Site, other: Site) -> None:
     """No cluster may take over the name, and with it the link, of another one."""
     peer, uid, is_new = site.peer(other), other.istio.uid, not other.journal_version
-    # Journals of an older release have no UID.
+    # A stored journal may have no UID.
     is_another = peer.uid != uid if peer.uid else peer.linked and is_new
     is_replaced = other.name in site.options.replace
     if is_another and not is_replaced:
@@ -166,7 +170,7 @@ def _recognize(plan: Plan, site: Site, other: Site) -> None:
 def _recognize_card(plan: Plan, site: Site, file: CardPeer) -> None:
     """Compare a card's UID with the one that the cluster knows.
 
-    A card of an older release has no UID. So it cannot stand for a cluster whose UID we know.
+    A stored card may have no UID. It then cannot stand for a cluster whose UID we know.
     """
     peer, uid = site.peer(file), file.card.uid
     if uid and uid == peer.uid:

@@ -152,14 +152,12 @@ def _sample(site: Site, other: Other) -> Write:
 
 async def read_link(site: Site, other: Other) -> link.PlannedLink:
     """Return the link as it should be. Raises NotDoneError or PageError while a peerd is not ready for it."""
-    side, pin = await read_side(site.cluster), bool(_issuer(other))
+    side = await read_side(site.cluster)
     if isinstance(other, CardPeer):
-        replace = (other.name,) if other.may_replace(site) else ()
+        pin, replace = bool(_issuer(other)), (other.name,) if other.may_replace(site) else ()
         return await link.plan(side, other.card, link.Wanted(cards=(other.card,), pin=pin, replace=replace))
-    overview = await read_overview(other.cluster)
-    card = await describe(other.cluster, overview)
-    pin |= overview.follows_renewals and side.overview.follows_renewals
-    return await link.plan(side, card, link.Wanted(pin=pin))
+    card = await describe(other.cluster, await read_overview(other.cluster))
+    return await link.plan(side, card, link.Wanted(pin=True))
 
 
 async def make_link(site: Site, other: Other) -> list[Action]:

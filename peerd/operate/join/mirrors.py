@@ -9,7 +9,7 @@ from functools import partial
 from peerd.kube.resources import DEPLOYMENT, SECRET
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
 from peerd.model.older_versions import awaits_link_back
-from peerd.operate.control_plane import PEERDS, NoSuchPageError, PageError, running_replicas
+from peerd.operate.control_plane import PEERDS, PageError, running_replicas
 from peerd.operate.join.linking import read_links
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, revision_of
 from peerd.operate.links import problem_of
@@ -91,7 +91,7 @@ async def plan_wait(plan: Plan, site: Site, peers: Sequence[str]) -> None:
         "Wait until istiod reads the linked clusters from peerd",
         NO_EFFECT,
         Later(settle_ids),
-        Wait(partial(not_read, site, peers, if_too_old="")),
+        Wait(partial(not_read, site, peers)),
         site.note(awaits_mirrors=False),
     )
 
@@ -109,18 +109,10 @@ async def _delete_former_secrets(site: Site) -> list[Action]:
     return [Wait(partial(not_read, site, None, settled=False)), Later(deletions)] if former else []
 
 
-async def not_read(
-    site: Site,
-    peers: Collection[str] | None,
-    *,
-    settled: bool = True,
-    if_too_old: str = "its peerd is older than this command; upgrade it first, with --image",
-) -> str:
+async def not_read(site: Site, peers: Collection[str] | None, *, settled: bool = True) -> str:
     """Say why an istiod lacks the mirror of one of *peers*, or return "". None stands for all peers."""
     try:
         view = await read_view(site)
-    except NoSuchPageError:
-        return if_too_old
     except PageError as error:  # the Pod may just have been replaced
         return str(error)
     if not view.secret:

@@ -91,7 +91,7 @@ async def _remove(site: Site, other: Site, secret: Tree) -> list[Action]:
 def _await_replacement(site: Site, other: Site) -> list[Action]:
     async def obstacle() -> str:
         if site.options.force:
-            return await mirrors.not_read(site, [other.name], if_too_old="")
+            return await mirrors.not_read(site, [other.name])
         if sidecars := await _sidecars(site, other):
             raise NotDoneError(f"{site.cluster}: {sidecars}")
         return await _losses(site, other)

@@ -38,10 +38,10 @@ def rows(result):
 
 
 def test_a_healthy_mesh_shows_each_peers_version_and_the_next_step():
-    result = status_of(east_with(west={"version": "0.5.0"}, north={"version": "0.1.0"}, south={}))
+    result = status_of(east_with(west={"version": "0.13.0"}, north={"version": "0.12.0"}, south={}))
     assert rows(result)[2:5] == [
-        "west ok live 2 0.5.0 - -",
-        "north ok live 2 before 0.5.0 - -",
+        "west ok live 2 0.13.0 - -",
+        "north ok live 2 0.12.0 - -",
         "south ok live 2 unknown - -",
     ]
     assert result.exit_code == 0
@@ -49,12 +49,12 @@ def test_a_healthy_mesh_shows_each_peers_version_and_the_next_step():
     assert "Next: kubectl label service" in result.output
 
 
-def test_a_peers_context_tells_the_version_that_our_older_peerd_does_not():
+def test_a_peers_context_tells_the_version_that_it_has_not_told_us():
     replicas = [
-        replica("west", "east", overview=overview("west", version=told)) for told in ("0.1.0", "0.5.0")
+        replica("west", "east", overview=overview("west", version=told)) for told in ("0.12.0", "0.13.0")
     ]
     result = status_of(east_with(west={}), cluster("west", "east", replicas=tuple(replicas)))
-    assert "west ok live 2 before 0.5.0 and 0.5.0 - -" in rows(result)
+    assert "west ok live 2 0.12.0 and 0.13.0 - -" in rows(result)
 
 
 def test_a_link_shows_the_figures_of_its_worst_replica():

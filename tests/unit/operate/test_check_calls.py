@@ -53,8 +53,3 @@ def test_dead_pods_behind_a_gateway_have_their_own_fix():
     silent = msgspec.structs.replace(north(0), reason=Reason.WORKLOADS_UNREACHABLE)
     _, finding = one(lines([name("a", Effect.MOVED, silent, WEST)]))
     assert "ztunnels of north" in finding.fix
-
-
-def test_an_older_peerd_is_not_taken_for_healthy():
-    (line,) = lines([{"name": "a", "namespace": "shop", "host": "a.shop.mesh.internal", "clusters": []}])
-    assert line.findings[0].level is Level.UNKNOWN

@@ -92,7 +92,7 @@ def test_a_silent_peer_is_unknown():
     assert "upgrade its peerd" in finding.fix
 
 
-def test_a_context_with_an_old_peerd_is_unknown():
+def test_a_context_without_the_page_is_unknown():
     old = replica("east")
     del old.pages["differences"]
     line, _ = one(differences(mesh(checked_facts.cluster("east", replicas=(old,)))))

@@ -7,7 +7,7 @@ from peerd.model.diagnostic import Level
 from peerd.model.problems.links import LinkProblem
 from peerd.operate.check import links
 from peerd.operate.check.catalogue import CHECKS
-from peerd.operate.check.facts import UnknownError, with_gateway_owners
+from peerd.operate.check.facts import with_gateway_owners
 from peerd.publish.service_conditions import FEDERATED
 from tests.support.builders.checked_facts import (
     HOURS_AGO,
@@ -167,8 +167,6 @@ def test_a_link_with_an_old_address_is_a_warning_with_the_command_that_corrects_
     _, problem = one(checked("drift", outdated))
     assert (problem.level, problem.field) == (Level.WARNING, "spec.addresses")
     assert problem.fix == "peerd multicluster link --from east --to west"
-    with pytest.raises(UnknownError, match="too old"):
-        lines(links.drift, cluster("east", replicas=(replica("east", peers=[{}]),)))
 
 
 def test_a_peer_whose_services_are_still_being_read_is_not_known_yet():
@@ -244,7 +242,7 @@ def test_clusters_that_were_not_asked_are_checked_by_their_shared_views():
     (line,) = lines(links.other_clusters, both)
     assert line.level is Level.OK, "one connected replica is enough"
     (line,) = lines(links.other_clusters, cluster("east", "west"))
-    assert line.level is Level.INFO, "an older peerd has no such page"
+    assert line.level is Level.INFO, "no replica has the page"
 
 
 @pytest.mark.provokes("NoAddressToDial")

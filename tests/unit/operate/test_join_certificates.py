@@ -105,14 +105,12 @@ def test_only_a_link_that_has_not_followed_a_renewal_is_pinned_again(meshes, has
     assert pin(east, "west") == (first if has_followed else west.issuer)
 
 
-@pytest.mark.parametrize("can_follow", [True, False])
-def test_a_ca_of_cert_manager_is_pinned_unless_a_peerd_is_too_old_to_follow(meshes, can_follow):
+def test_a_ca_of_cert_manager_is_pinned(meshes):
     east, west = with_secrets(meshes)
     succeed(meshes, JOIN.replace("east,west", "west"))
     as_cert_manager(west)
-    east.follows_renewals = can_follow
     succeed(meshes, f"{JOIN} --keep-remote-secrets east,west")
-    assert pin(east, "west") == (west.issuer if can_follow else "")
+    assert pin(east, "west") == west.issuer
 
 
 def test_a_card_approves_and_retires_roots_but_an_outdated_one_removes_no_newer_root(meshes, tmp_path):

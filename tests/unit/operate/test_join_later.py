@@ -9,7 +9,6 @@ from unittest.mock import patch
 
 import pytest
 
-from peerd.operate.control_plane import NoSuchPageError
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.running_istio import (
@@ -85,16 +84,6 @@ def test_the_mirror_gets_the_name_after_a_tool_has_removed_the_remote_secret(mes
     assert (east.registered, east.dropped) == ({"west": "peerd-mirrors"}, set())
 
 
-def test_a_peerd_without_mirrors_is_linked_but_replaces_no_remote_secret(meshes, monkeypatch):
-    async def too_old(_site):
-        raise NoSuchPageError
-
-    monkeypatch.setattr("peerd.operate.join.mirrors.read_view", too_old)
-    with_secrets(meshes)
-    succeed(meshes, f"{JOIN} --keep-remote-secrets east,west")
-    assert "upgrade it first" in meshes.run(JOIN).stderr
-
-
 def test_only_force_takes_the_id_from_a_peerd_that_does_not_run(meshes):
     east, _ = with_secrets(meshes)
     succeed(meshes, JOIN)
@@ -164,6 +153,19 @@ def joined_by_an_earlier_release(meshes, image):
     east.api.put(deployment)
 
 
+def test_an_upgrade_from_a_release_before_the_oldest_one_is_refused(meshes):
+    joined_by_an_earlier_release(meshes, "peerd:latest")
+    result = meshes.run(f"{AGAIN} --image peerd:2")
+    assert "first bring all clusters to 0.12.0" in result.output
+    assert (result.exit_code, meshes.writes) == (1, 0)
+
+
+@pytest.fixture
+def upgradable(monkeypatch):
+    monkeypatch.setattr("peerd.operate.oldest_release.OLDEST", (0, 1, 0))
+
+
+@pytest.mark.usefixtures("upgradable")
 @pytest.mark.parametrize("image", ["", " --image peerd:0.1.0"])
 def test_the_new_chart_never_gets_the_image_of_an_earlier_release(meshes, values, image):
     """That peerd would refuse the chart's new flags."""
@@ -174,6 +176,7 @@ def test_the_new_chart_never_gets_the_image_of_an_earlier_release(meshes, values
     assert (result.exit_code, meshes.writes) == (1, 0)
 
 
+@pytest.mark.usefixtures("upgradable")
 @pytest.mark.parametrize(("old", "new"), [("peerd:0.1.0", "peerd:2"), ("peerd:latest", "peerd:latest")])
 def test_a_named_image_brings_the_new_chart(meshes, old, new):
     joined_by_an_earlier_release(meshes, old)

@@ -30,11 +30,11 @@ class Api:
         self.importers = written.get(IMPORTERS.name) or f"linked from {written[LINKED_FROM.name]}"
 
 
-def side(name, importers=None, *, labels=None, is_old=False):
+def side(name, importers=None, *, labels=None):
     overview = SimpleNamespace(
         cluster=name,
         system_namespace="istio-system",
-        importers=None if is_old else ("*",),
+        importers=("*",),
         linked_from=(),
         certificates=SimpleNamespace(chain=[SimpleNamespace(key_sha256=key_of(name))]),
     )
@@ -80,7 +80,6 @@ async def test_other_entries_stay(before, after):
     ("east", "west", "reason"),
     [
         (side("east"), side("west"), "would be refused, too: south;"),
-        (side("east", "west", is_old=True), side("west"), "too old"),
         (
             side("east", "west"),
             side("west", "none", labels={"argocd.argoproj.io/instance": "mesh"}),

@@ -12,7 +12,8 @@ from peerd.operate import pages
 from peerd.operate.check import report
 from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.gather import PAGES
-from peerd.operate.overview import OVERVIEW
+from peerd.operate.overview import BASICS, OVERVIEW
+from peerd.operate.pages import OtherVersionError
 from tests.support.builders.checked_facts import cluster, mesh, overview, replica
 from tests.support.builders.page_facts import NAMES, SHARED
 
@@ -57,8 +58,7 @@ def test_a_page_of_another_form_is_unknown_and_ends_no_report(page):
     assert f"too old or too new for this command (page {page}:" in str(lines)
 
 
-def test_the_first_release_is_checked_as_far_as_its_page_goes():
-    old = {key: overview("east")[key] for key in ("cluster", "network", "trustDomain", "lineage", "writer")}
-    lines = lines_with(overview=old)
-    assert {lines[check].level for check in ("writer", "peers", "trust", "network")} == {Level.OK}
-    assert "too old" in lines["env"].text
+@pytest.mark.parametrize("version", ["0.1.0", "0.11.0"])
+def test_a_release_before_the_oldest_one_is_refused_with_the_step(version):
+    with pytest.raises(OtherVersionError, match=r"first bring all clusters to 0\.12\.0"):
+        BASICS.decode(overview("east", version=version))

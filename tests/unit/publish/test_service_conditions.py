@@ -4,12 +4,10 @@ It also reports conflicts and unreachable endpoints.
 """
 
 import pytest
-from msgspec.json import encode
 
 from peerd.limits import STATUS_NAMES, hits
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
-from peerd.model.older_versions import service_details
 from peerd.model.problems.catalogue import AREAS, PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import CallShare, ClusterRoute, Reason
@@ -68,13 +66,6 @@ def test_a_service_that_only_others_export_says_how_to_join():
     state, message = conditions(name("west", own=False), external=True)[FEDERATED]
     assert state == "False, NotExported"
     assert message.endswith("is served by clusters west; an ExternalName Service has no endpoints to share")
-
-
-def test_the_details_say_what_an_older_peerd_said_in_sentences():
-    served = name("north", "west", called=("west",), here=True, steered_by="west")
-    federated = f"{HOST} is served by clusters east (this cluster), north (stale); no usable endpoint in west"
-    routed = f"calls to {HOST} go to this cluster, west, 3 more; the annotations in cluster west decide"
-    assert conditions(served)[DETAILS][1].encode() == encode(service_details(federated, routed, ""))
 
 
 def test_of_thousands_of_clusters_a_few_are_named():

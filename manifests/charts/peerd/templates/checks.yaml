@@ -2,6 +2,13 @@
 {{- $settings := dict }}
 {{- range $name, $value := .Values.settings }}{{ $_ := set $settings $name (include "peerd.setting" $value) }}{{ end }}
 
+{{- /* Commands have the same rule in peerd/operate/oldest_release.py. */}}
+{{- $running := lookup "apps/v1" "Deployment" .Release.Namespace (include "peerd.name" .) }}
+{{- $release := dig "metadata" "labels" "helm.sh/chart" "" $running | regexFind `^peerd-[0-9]+\.[0-9]+\.[0-9]+` | trimPrefix "peerd-" }}
+{{- if and $release (semverCompare "<0.12.0" $release) }}
+{{- fail (printf "peerd %s runs here, which is too old for this release; first bring all clusters to 0.12.0" $release) }}
+{{- end }}
+
 {{- if and (include "peerd.standalone" .) (has (lower (get $settings "global-names")) (list "asked" "off")) }}
 {{- fail "settings.global-names: mode standalone needs global names; remove the setting, or set mode to addon" }}
 {{- end }}
