@@ -102,7 +102,9 @@ async def test_api_server_holds_what_was_generated(api_server, transport):
         assert there.keys() == wanted.keys()
         for key, tree in wanted.items():
             assert there[key]["metadata"] == {part: each for part, each in tree["metadata"].items() if each}
-            assert key.startswith("Gateway/") or there[key]["spec"] == tree["spec"]  # a Gateway gets defaults
+            # A Gateway gets defaults. An entry gets another address if one of another scenario has it.
+            stored_spec, spec = ({**each["spec"], "addresses": None} for each in (there[key], tree))
+            assert key.startswith("Gateway/") or stored_spec == spec
     await written.bring({})
     assert written.there() == {}
 
