@@ -66,6 +66,7 @@ from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import Services
 from peerd.derive.local.waypoints import Waypoints
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
 from peerd.derive.objects.generation import Generation
 from peerd.derive.objects.istiod_limits import MisreadPolicies, SidecarCallers
@@ -84,6 +85,7 @@ from peerd.derive.routing.urgency import Urgencies
 from peerd.derive.routing.weights import Weights
 from peerd.derive.routing_reports.backend_steering import BackendSteering
 from peerd.derive.routing_reports.backends import Backends, SubsetStatus
+from peerd.derive.routing_reports.drained_names import DrainedNames
 from peerd.derive.routing_reports.left_out_peers import LeftOutPeers
 from peerd.derive.routing_reports.name_status import NameStatus
 from peerd.derive.routing_reports.nearest_clusters import NearestClusters
@@ -138,13 +140,15 @@ class World:
         self.waiting, self._tables = self.global_services.accepted.waiting, tables
         self._assignments: Mapping[str, LoadAssignment] = {}
         self.in_other_segments = in_other_segments(self.engine, given, self._segments).values
-        left_out = LeftOutPeers(self.engine, given, tables.routing.ranks)
+        left_out = LeftOutPeers(self.engine, given, tables.routing.backends)
         obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics, exports.outside.diagnostics)
         self._report(exports.behind_waypoints.diagnostics, *Unserved(self.engine, given).diagnostics)
         suspects = self._choose_probes(given, tables)
-        offers = suspects.add_to(self.engine, tables.drained.offers)
+        # Peers build a narrow name from the whole service.
+        whole = self.engine.filter("offers", (exports.table,), lambda to: not is_narrow(to.name))
+        offers = suspects.add_to(self.engine, whole)
         if settings.mode.has_istiod:
             self.served_names = self._with_mirrors(given, tables, offers, obstacles)
         else:
@@ -292,7 +296,7 @@ class World:
         return targets
 
     def _route(self, given: GivenWorkloads, exports: Summaries) -> RoutingTables:
-        engine, cluster, names = self.engine, given.settings.cluster_id, self.global_services
+        engine, names = self.engine, self.global_services
         hop_targets = self._offer_hop(given)
         self._placement = EntryPlacements(engine, given, exports.outside.table)
         tables = RoutingTables(engine, given, exports, hop_targets, self._placement.selects_local_endpoints)
@@ -307,7 +311,7 @@ class World:
         gateways = engine.union("all gateway workloads", flat.gateways, given.endpoints.outside.gateways)
         workloads = (*given.workloads, tables.remote.wire, flat.wire)
         self._weights = weights = Weights(
-            engine, cluster=cluster, plans=tables.routing.plans, services=services, workloads=workloads
+            engine, given.settings, tables.routing, services=services, workloads=workloads
         )
         replaced: list[Collection[str, Any]] = [weights.services]
         if not given.settings.mode.has_istiod:
@@ -316,7 +320,11 @@ class World:
             replaced.insert(0, hop.services)
         services = engine.union("services as ztunnels get them", *replaced, services)
         self._commit_as("addresses", services, gateways, *workloads, weights.copies)
-        self._report(tables.remote.diagnostics, tables.drained.diagnostics, *flat.diagnostics)
+        self._report(
+            tables.remote.diagnostics,
+            DrainedNames(engine, given, tables.routing).diagnostics,
+            *flat.diagnostics,
+        )
         self._report(*tables.steering.diagnostics, *tables.routing.diagnostics, tables.conflicts.diagnostics)
         return tables
 
@@ -388,11 +396,11 @@ class World:
         self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers, obstacles: Obstacles
     ) -> ServedNames:
         differences = self._compare_policies(given, tables, offers)
-        unusual = unusual_routes(self.engine, self.global_services, tables.routing, tables.override_routes)
+        unusual = unusual_routes(self.engine, tables.routing, tables.override_routes)
         routes: RoutesByName = self.engine.index(
             "unusual routes by name", unusual, lambda key, _route: (key[0],)
         )
-        earlier, routes = routes, NearestClusters(self.engine, given, tables, routes, self.flat.wire).routes
+        earlier, routes = routes, NearestClusters(self.engine, given, tables, routes).routes
         if given.settings.mode.writes_objects:
             generation = self._generation(given, tables)
             generation.without_istiod()

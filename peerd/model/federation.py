@@ -114,8 +114,6 @@ class FederatedService(Record, frozen=True):
     # Only for a Service with a ServiceExport:
     headless: bool = False
     affinity_seconds: int = 0  # how long a client stays with one endpoint; 0: no affinity
-    # Peers that do not understand PeerInfo.draining are told only this percentage of `capacity` (D47).
-    offered: int = 100
     ip_family: IPFamilies = IPFamilies.AUTOMATIC  # the only family on which the endpoints listen, if any
     cluster_name: bool = False  # the exporting cluster has a global name of its own for this service
     pods: tuple[NamedPod, ...] = ()

@@ -262,7 +262,6 @@ class CallShare(Record, frozen=True):
 
     reason: Reason = Reason.SERVING
     share: int = WHOLE  # of the usual weight of its endpoints; 0: it gets no new connections
-    scale: int = 1  # multiplies all remote weights of the name, so that small shares are whole numbers
     last: bool = False  # it has a fault or is drained, but no cluster is better
     # Its part of all new connections of the name, from 0 to 1, if steering or a partial drain sets it.
     # With 0 and a `share`, its endpoints are in place, but get calls only if no other endpoint can.
@@ -275,7 +274,7 @@ class CallShare(Record, frozen=True):
         """Return the weight of *capacity* endpoints: at least 1, unless the share is 0."""
         if not capacity or not self.share:
             return 0
-        return max(1, (capacity * self.scale * self.share + WHOLE // 2) // WHOLE)
+        return max(1, (capacity * self.share + WHOLE // 2) // WHOLE)
 
     @property
     def is_called(self) -> bool:
@@ -296,7 +295,13 @@ class CallShare(Record, frozen=True):
         if ports := unusable_ports_text(self.missing_ports, self.closed_ports):
             return f"stands by for ztunnels, because it {ports}"
         if self.only_ports:
-            return f"{self.reason.text}, but alone serves port {some([str(to) for to in self.only_ports])}"
+            ports = some([str(to) for to in self.only_ports])
+            fault = (
+                "gets calls only on"
+                if self.reason is Reason.SERVING
+                else f"{self.reason.text}, but alone serves"
+            )
+            return f"{fault} port {ports}"
         if self.part is None or not (self.part or self.reason is Reason.DRAINED):
             return self.reason.text
         gets = f"gets {self.percent:g} %"

@@ -53,6 +53,8 @@ class ShareChecks(Checks):
             return {}
         left = {each: 1 - Fraction(truth.draining.get((viewer, each), 0), 100) for each in pods}
         left = {each: part for each, part in left.items() if part} or dict.fromkeys(pods, 1)
+        if sum(part < 1 for part in left.values()) > 1:
+            return {}  # the manual gives no exact shares for several partial drains
         return _share(self._groups(viewer, steering, {each: pods[each] for each in left}), left, steering)
 
     def _steering(self, viewer, author, name):
@@ -88,15 +90,19 @@ class ShareChecks(Checks):
 def _share(groups, undrained, steering):
     got = Counter()
     for group in groups:
-        keeps = {
-            each: undrained[each] * min(1, Fraction(pods, steering.min_ready or 1))
-            for each, (_, pods) in group.items()
-        }
-        # Offer what is left to the whole group, and then once more to those that kept all of their part.
-        for asked in (list(group), [each for each in group if keeps[each] == 1]):
-            offered, total = 1 - got.total(), sum(group[each][0] for each in asked)
+        offered, total = 1 - got.total(), sum(weight for weight, _ in group.values())
+        able = {each: weight for each, (weight, pods) in group.items() if pods >= steering.min_ready}
+        for each in group.keys() - able:
+            weight, pods = group[each]
+            got[each] += offered * Fraction(weight * pods, total * steering.min_ready) * undrained[each]
+        may_pass_on = steering.weights or steering.failover or got.total()
+        # Offer what is left to those with enough Pods, and then once more to those that are not drained.
+        for asked in (list(able), [each for each in able if undrained[each] == 1]):
+            offered, total = 1 - got.total(), sum(map(able.get, asked))
             for each in asked:
-                got[each] += offered * keeps[each] * Fraction(group[each][0], total)
+                got[each] += offered * undrained[each] * Fraction(able[each], total)
+        if able and not may_pass_on:
+            break
     return {each: part / got.total() for each, part in got.items()}
 
 

@@ -16,6 +16,7 @@ from peerd.kube.base import ApiUnreachableError
 from peerd.mirror.peer_state import PeerSyncState
 from peerd.mirror.reconciler import SecretReconciler
 from peerd.mirror.service import Mirrors
+from peerd.model.routing import USUAL
 from peerd.probes.agreement import ReplicaAgreement
 from peerd.publish import status_publisher
 from tests.simulation.addon import checks
@@ -121,7 +122,7 @@ def test_a_dead_peer_may_stay_only_while_the_new_replicas_know_no_other(has_impo
         monkeypatch.setattr(Replica, "lose_disk", lambda _self: None)
     assert run_plan(plan, tmp_path, ca).failure is None
 
-    monkeypatch.setattr(Routing, "_has_better", lambda *_: False)
+    monkeypatch.setattr(Routing, "_pooled_route", lambda *_: USUAL)
     broken = run_plan(plan, tmp_path, ca)
     assert broken.failure.guarantee == DEAD_PATHS
     seconds = int(re.search(r"cart.mesh of west, dead for (\d+) s", broken.failure.problem)[1])

@@ -8,6 +8,7 @@ import pytest
 from peerd.app.federation import Federation
 from peerd.derive.routing.decision import Routing
 from peerd.mirror.stored_renewals import StoredRenewals
+from peerd.model.routing import CallShare, Reason
 from peerd.peering.core.dead_connections import DeadConnections
 from peerd.probes import loss
 from peerd.probes.gateway_checks import GatewayChecks
@@ -102,8 +103,18 @@ def _takes_delay_for_death(_checks):
 @pytest.mark.parametrize(
     ("broken", "fault", "guarantee", "text"),
     [
-        ((Routing, "_is_needed", lambda *_: True), "half", LOSSY_PATHS, "has calls"),
-        ((Routing, "_is_needed", lambda *_: False), "35 %", LOSSY_PATHS, "has no calls"),
+        (
+            (Routing, "_route_among_pools", lambda *_: CallShare(Reason.LOSSY)),
+            "half",
+            LOSSY_PATHS,
+            "has calls",
+        ),
+        (
+            (Routing, "_route_among_pools", lambda *_: CallShare(Reason.LOSSY, 0)),
+            "35 %",
+            LOSSY_PATHS,
+            "has no calls",
+        ),
         ((loss, "CLEAN_SECONDS", 10.0), "half", LOSSY_PATHS, "has calls"),
         ((loss, "CLEAN_SECONDS", 150.0), "half", LOSSY_PATHS, "has no calls"),
         ((DeadConnections, "note_silence", lambda *_: None), "firewall", DEAD_CONNECTIONS, ""),

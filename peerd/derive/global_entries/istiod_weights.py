@@ -41,7 +41,8 @@ def pods_of_global_names(
 
 def _weighs_pods(assignment: LoadAssignment) -> bool:
     name = assignment.name
-    return name.is_mixed or (not name.is_ordinary and name.plan is not None and name.plan.weighted)
+    is_split = name.scale > 1 or (name.plan is not None and name.plan.weighted)
+    return name.is_mixed or (is_split and not name.is_ordinary)
 
 
 def _changed_weights(

@@ -18,8 +18,8 @@ from peerd.derive.mirrors.endpoint_groups import Spread
 from peerd.derive.mirrors.networks import private_network, switched_network
 from peerd.derive.mirrors.placeholder_pods import locality_via_waypoint
 from peerd.derive.routing.assignment import EntryAssignment, LoadAssignment, PeerAssignment
-from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
-from peerd.derive.routing.traffic_distribution import main_locality
+from peerd.derive.routing.remote_endpoints import remote_ports, remote_uid, remote_workloads
+from peerd.derive.routing.traffic_distribution import fill_locality, main_locality
 from peerd.derive.subsets.records import SubsetAssignment
 from peerd.model.address import Locality, ServicePorts, Workload
 

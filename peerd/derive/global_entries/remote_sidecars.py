@@ -13,14 +13,13 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.ranks import Ranks
 from peerd.derive.routing.remote_endpoints import (
-    fill_locality,
     remote_ports,
     remote_uid,
     split,
     weighted_localities,
 )
+from peerd.derive.routing.traffic_distribution import fill_locality
 from peerd.model.address import NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.istiod import IstiodProblem
@@ -42,7 +41,6 @@ class RemoteSidecars:
         self._gateways = given.gateways
         self._routing = routing
         imports = given.global_services.imports
-        self._ranks = Ranks(engine, given.global_services, routing.ranks.blocked, for_sidecars=True)
         self.table = engine.derive_many("remote sidecars", imports, self._sidecar_workloads)
         peers = engine.aggregate("peers with sidecars", (imports,), _networks_with_sidecars)
         self.diagnostics = engine.derive_many(
@@ -97,11 +95,16 @@ class RemoteSidecars:
             for to in self._candidate_hostnames(ctx, key, imported)
             if not self._routing.has_waypoint(ctx, to.service)
         )
-        route, services = self._routing.choose(ctx, imported, names, self._ranks)
+        routes = {name: self._routing.route_to_sidecars(ctx, imported, name.service) for name in names}
+        services = [name for name in names if routes[name].share]
+        if not services:
+            return {}
+        # A Workload has one weight for all its hostnames, so the first one decides.
+        route, scale = routes[services[0]], ctx.get(self._routing.scales, services[0].service) or 1
         workloads: dict[str, Workload] = {}
-        for capacity, weight, before in weighted_localities(imported.service.sidecars, route):
+        for capacity, weight, before in weighted_localities(imported.service.sidecars, route, scale):
             addresses = self._gateway_ips(ctx, imported.origin.peer, capacity.network)
-            if not services or not addresses:
+            if not addresses:
                 continue
             locality = fill_locality(capacity.locality, imported.origin.locality)
             for address, share in zip(addresses, split(weight, len(addresses), before), strict=True):

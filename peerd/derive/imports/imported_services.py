@@ -86,7 +86,6 @@ class Import(Record, frozen=True):
     pairing: Pairing = Pairing()
     is_waypoint: bool = False  # set only in mode addon, for a peer on our network
     closed_ports: tuple[int, ...] = ()  # to this cluster
-    is_blocked: bool = False  # by our NetworkPolicies; set only by `Ranks.judged`
     is_last_resort: bool = False  # it has only routed Pods, and each healthy cluster comes before it
     main_port: int = 0  # if its Pods differ in their ports, `service.capacity` has only those with this one
 

@@ -43,6 +43,7 @@ from peerd.derive.incremental.graph import (
     Merged,
     PartialIndex,
     Switched,
+    Tally,
     Total,
     Union,
     View,
@@ -228,6 +229,15 @@ class Engine:
         function. A change costs O(1), however many records there are.
         """
         return Aggregate(self, name, sources, contributions)
+
+    def tally(
+        self,
+        name: str,
+        source: Collection[Any, V],
+        contributions: Callable[[V], Iterable[tuple[K2, V2, int]]],
+    ) -> Tally[K2, V2]:
+        """Like `aggregate`, but `contributions(record)` returns a group, a kind and an amount."""
+        return Tally(self, name, source, contributions)
 
     def distinct(
         self, name: str, sources: Sequence[Collection[Any, V]], values: Callable[[V], Iterable[K]]

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Generic, NamedTuple, cast
 
 from peerd.derive.incremental.tables import K2, V2, Collection, Context, FlowError, K, Tracked, V
 from peerd.limits import GRADUAL_CHANGES, GRADUAL_READERS, hit
+from peerd.model.record import shared
 
 if TYPE_CHECKING:
     from peerd.derive.incremental.engine import Engine
@@ -592,3 +593,30 @@ class Aggregate(Collection[K2, Total], Generic[K2]):
         """Store the new total of a group. A group without contributions has no record."""
         records, amount = self._sums.pop(key)
         self.set(key, Total(records, amount) if records else None)
+
+
+class Tally(Collection[K2, frozenset[tuple[V2, int]]], Generic[K2, V2]):
+    """For each group, the sums by kind. A changed record costs as much as its groups have kinds."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        name: str,
+        source: Collection[Any, V],
+        contributions: Callable[[V], Iterable[tuple[K2, V2, int]]],
+    ) -> None:
+        super().__init__(engine, name)
+        self._contributions = contributions
+        self._sums: dict[K2, dict[V2, int]] = {}  # of each dirty group
+        source.listen(self._changed)
+
+    def _changed(self, _key: Any, old: Any, new: Any) -> None:
+        for record, sign in (old, -1), (new, 1):
+            for group, kind, amount in () if record is None else self._contributions(record):
+                if (sums := self._sums.get(group)) is None:
+                    sums = self._sums[group] = dict(self.values.get(group, ()))
+                    self.dirty[group] = None
+                sums[kind] = sums.get(kind, 0) + sign * amount
+
+    def run(self, key: Any) -> None:
+        self.set(key, shared(frozenset(pair for pair in self._sums.pop(key).items() if pair[1])) or None)

@@ -13,8 +13,7 @@ from peerd.derive.mirrors.labelled_pods import with_labelled_copy
 from peerd.derive.mirrors.placeholder_pods import repeat_endpoint
 from peerd.derive.names.generated_names import mirrored_name, second_entry_name
 from peerd.derive.routing.assignment import PeerAssignment
-from peerd.derive.routing.remote_endpoints import fill_locality
-from peerd.derive.routing.traffic_distribution import main_locality
+from peerd.derive.routing.traffic_distribution import fill_locality, main_locality
 from peerd.derive.subsets.records import Member, SubsetAssignment, spread_key
 from peerd.model import keys
 from peerd.model.address import Locality, ip_text

@@ -100,6 +100,7 @@ class NameFacts(Record, frozen=True):
     in_local_mirror: bool  # its detour does lead to them, through our own gateway
     istiod_has_local_mirror: bool
     subsets: tuple[LabelSubset, ...] = ()  # by Pod labels. They divide each peer's weight (derive/subsets)
+    scale: int = 1  # of all weights, so that what a partial drain leaves is a whole number
     is_steered: bool = False  # also by a `min-ready` that is met, which has no `plan`
     has_replaced_pods: bool = False  # ours count as none, but istiod gives them the calls of their ports
     local_weights: LocalWeights = LocalWeights()
@@ -160,7 +161,7 @@ class PeerServiceFacts(Record, frozen=True):
     """What one peer offers for the hostname."""
 
     imported: Import
-    route: CallShare  # by the rules of all modes (decision.py)
+    route: CallShare  # by `shares`
     route_if_healthy: CallShare  # the route that it would have if all probes succeeded
     endpoints: tuple[Workload, ...]  # the ready ones that this route leaves. They list only this hostname
     sync_gap: Reason | None  # set while some or all istiods do not use the peer's mirror

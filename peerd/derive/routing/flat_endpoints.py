@@ -8,8 +8,6 @@ address must have no other owner.
 """
 
 import hashlib
-from collections import defaultdict
-from collections.abc import Iterator
 from itertools import chain
 
 import msgspec
@@ -19,13 +17,10 @@ from peerd.derive.imports.imported_services import Import, import_key
 from peerd.derive.imports.narrow_imports import narrow_keys
 from peerd.derive.imports.network_gateways import gateway_workload
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.port_order import port_groups
 from peerd.derive.problems import keyed
 from peerd.derive.routing.address_owners import AddressOwners, AddressProof, Claimant, ClaimedEndpoint
 from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.partial_drains import left_out
-from peerd.derive.routing.remote_endpoints import fill_locality
-from peerd.derive.workloads.endpoints import ports_in
+from peerd.derive.routing.traffic_distribution import fill_locality
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
@@ -33,10 +28,8 @@ from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import API_SERVER
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record, shared
-from peerd.model.routing import USUAL, WHOLE, CallShare
 
 _NO_PORTS = frozenset[int]()
-_Calls = frozenset[tuple[str, int]]  # hostnames, each with a port
 
 
 class _FlatService(Record, frozen=True):
@@ -48,8 +41,6 @@ class _FlatService(Record, frozen=True):
     claimant: Claimant
     names: tuple[ServicePorts, ...]  # the local Services whose calls go to the endpoints now
     required: tuple[frozenset[int], ...]  # for each of the `names`, the ports that an endpoint must have
-    thinned: tuple[tuple[int, ServicePorts], ...]  # the share of the endpoints that a drain leaves to these
-    route: CallShare
     locality: Locality  # of the Gateway
     narrow: dict[str, tuple[str, str]] | None  # the keys of its narrow names, as `narrow_keys` returns them
 
@@ -76,16 +67,11 @@ class FlatEndpoints:
         imports = engine.filter(
             "imports from our network", (given.global_services.flat_imports,), lambda each: each.is_direct
         )
-        # All endpoints of a name get their new weight in one batch. Otherwise, a few of them could receive
-        # nearly all requests for a moment.
+        # All endpoints of a name come or go in one batch. Otherwise, a few of them could receive nearly all
+        # requests for a moment.
         self._services = engine.derive(
-            "services on our network", imports, self._service, joined=(routing.steered,)
+            "services on our network", imports, self._service, joined=(routing.routes,)
         )
-        thinned = engine.filter("services that a drain thins out", (self._services,), _is_thinned)
-        self._members = engine.index(
-            "endpoints of thinned services", given.inputs.imported_workloads, _imports_of, wanted=thinned
-        )
-        self._left_out = engine.derive_many("endpoints that a drain leaves out", thinned, self._thin_out)
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
         candidates = engine.derive(
             "endpoints on our network", given.inputs.imported_workloads, self._claimed_endpoint
@@ -109,7 +95,7 @@ class FlatEndpoints:
         )
 
     def _service(self, ctx: Context, key: tuple[str, str], imported: Import) -> _FlatService | None:
-        """Return what the endpoints of a same-network import need: their hostnames and their route."""
+        """Return what the endpoints of a same-network import need, above all their hostnames."""
         origin = imported.origin
         created = ctx.get(self._created, origin.peer)
         if created is None:
@@ -118,10 +104,7 @@ class FlatEndpoints:
         names = self._global_services.served_names(ctx, imported, taken_over)
         if not names:
             return None  # none of the import's names has an address yet
-        route, names = self._routing.choose(ctx, imported, names)
-        if self._is_addon and route.scale == 1:
-            # Beside local Pods, `assign_load` chooses the endpoints that a partial drain leaves.
-            route = USUAL
+        names = self._routing.called(ctx, names)
         return _FlatService(
             key=imported.key,
             namespace=imported.service.namespace,
@@ -129,36 +112,9 @@ class FlatEndpoints:
             claimant=shared(Claimant(AddressProof.IN_USE, created, origin.peer, origin.cluster)),
             names=tuple(names),
             required=tuple(self._required_ports(ctx, imported, name) for name in names),
-            thinned=tuple(self._thinned(ctx, imported, names, route)),
-            route=shared(route),
             locality=origin.locality,
             narrow=narrow_keys(imported) or None,
         )
-
-    def _thinned(
-        self, ctx: Context, imported: Import, names: list[ServicePorts], route: CallShare
-    ) -> Iterator[tuple[int, ServicePorts]]:
-        """Yield the names and ports that a partial drain takes Pods from, each with the share that stays."""
-        if route.share < WHOLE and route.scale == 1:
-            for share, alike in self._routing.by_share(ctx, imported, names).items():
-                if share < imported.origin.share:  # otherwise no undrained cluster takes what it gives up
-                    yield from ((share, name) for name in alike)
-
-    def _thin_out(
-        self, ctx: Context, key: tuple[str, str], service: _FlatService
-    ) -> dict[tuple[str, str, str], _Calls]:
-        """Return the calls that a drain takes from each endpoint, by link, service's key and uid."""
-        pods, lost = ctx.find(self._members, key), defaultdict[str, set[tuple[str, int]]](set)
-        ports = {pod.uid: ports_in(pod, service.key) for pod in pods}
-        groups = port_groups(list(set(ports.values())))
-        for share, name in service.thinned:
-            for group in groups:
-                if calls := {
-                    (name.service, to.service_port) for to in name.ports if to.service_port in group
-                }:
-                    for pod in left_out([pod for pod in pods if group <= ports[pod.uid]], share):
-                        lost[pod.uid] |= calls
-        return {(key[0], service.key, uid): frozenset(calls) for uid, calls in lost.items()}
 
     def _required_ports(self, ctx: Context, imported: Import, name: ServicePorts) -> frozenset[int]:
         """Return the ports without which a Pod gets no calls of a hostname, because istiod cannot choose.
@@ -169,14 +125,14 @@ class FlatEndpoints:
         if not self._is_addon or not imported.service.port_sets:
             return _NO_PORTS
         is_ordinary = ctx.get(self._global_services.local_ports, name.service) is not None
-        chooses = is_ordinary and not ctx.same(self._routing.steered)
+        chooses = is_ordinary and ctx.get(self._routing.plans, name.service) is None
         ports = (port.service_port for port in name.ports if port.target_port or not chooses)
         return imported.main_ports.intersection(ports)
 
     def _claimed_endpoint(
         self, ctx: Context, key: tuple[str, str], workload: Workload
     ) -> ClaimedEndpoint | None:
-        """Turn a peer's endpoint into a Workload with local hostnames and a weight, and claim its address.
+        """Turn a peer's endpoint into a Workload with local hostnames, and claim its address.
 
         The result is None if it serves no service that this cluster imports from that peer.
         """
@@ -201,13 +157,7 @@ class FlatEndpoints:
             for name, required in zip(service.names, service.required, strict=True)
             if entry.ports and (not required or required <= {port.service_port for port in entry.ports})
         ]
-        for each, entry in served:
-            if each.thinned and (lost := ctx.get(self._left_out, (key[0], each.key, workload.uid))):
-                services = list(_without(services, lost))
-                used.remove((each, entry))  # so another service sets the weight
         first = (used or served)[0][0]
-        count = first.route.weight(workload.weight)
-        capacity = None if workload.capacity is None and count == 1 else count
         claimant = shared(msgspec.structs.replace(first.claimant, proof=AddressProof.of(workload)))
         uid = _uid(first.claimant.cluster, workload)
         locality = fill_locality(workload.locality or Locality(), first.locality)
@@ -222,7 +172,6 @@ class FlatEndpoints:
             network_gateway=self._gateways.into(ctx, workload.network),  # like all workloads of this network
             services=shared(tuple(sorted(services, key=lambda joined: joined.service))),
             locality=None if locality == Locality() else shared(locality),
-            capacity=capacity,
             labels=workload.labels if self._is_addon else (),  # ztunnels need none
         )
         return ClaimedEndpoint(workload, claimant)
@@ -331,24 +280,6 @@ def _with_targets(name: ServicePorts, entry: ServicePorts) -> ServicePorts:
     targets = {port.service_port: port.target_port or port.service_port for port in entry.ports}
     numbers = (port.service_port for port in name.ports)
     return ServicePorts(name.service, tuple(Port(each, targets[each]) for each in numbers if each in targets))
-
-
-def _is_thinned(service: _FlatService) -> bool:
-    """Return whether a partial drain leaves out some endpoints, because their weights cannot be lower."""
-    return bool(service.thinned)
-
-
-def _without(names: list[ServicePorts], lost: _Calls) -> Iterator[ServicePorts]:
-    """Yield the *names* without their *lost* ports, unless they lose all."""
-    for name in names:
-        ports = tuple(port for port in name.ports if (name.service, port.service_port) not in lost)
-        if ports or not name.ports:
-            yield ServicePorts(name.service, ports)
-
-
-def _imports_of(key: tuple[str, str], workload: Workload) -> set[tuple[str, str]]:
-    """Return the keys of the imports that a peer's endpoint serves."""
-    return {import_key(key[0], entry.service) for entry in workload.services}
 
 
 def _uid(cluster: str, workload: Workload) -> str:

@@ -5,12 +5,13 @@ from collections.abc import Iterable, Sequence
 from math import gcd
 
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.routing.ranks import BEST, FAILING, rank_of
+from peerd.derive.routing.backends import by_health
+from peerd.derive.routing.shares import BEST, Rank
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.federation import FederatedService
 from peerd.model.hop import HopChoice
 from peerd.model.record import Record
-from peerd.model.routing import OWN_CLUSTER
+from peerd.model.routing import OWN_CLUSTER, Health
 
 ALL = 1_000_000
 """The largest sum of a route's weights."""
@@ -21,7 +22,7 @@ _OTHERS = 2  # how many equally healthy clusters a connection tries after its fi
 class HopCandidate(Record, frozen=True, order=True):
     """A cluster that the hop can send a hostname's connections to. The best one sorts first."""
 
-    rank: int
+    priority: tuple[Rank, bool]
     waits: bool  # it gets no calls while all is well
     position: int  # in the annotation `failover`
     target: str
@@ -44,11 +45,13 @@ def hop_candidates(
         else []
     )
     for to, weight in peers:
-        link, cluster, rank = to.origin.peer, to.origin.cluster, rank_of(to)
+        link, cluster = to.origin.peer, to.origin.cluster
         position = order.index(cluster) if cluster in order else len(order)
-        if rank is not None:
+        if to.health is not Health.NO_ADDRESS:
             candidates.append(
-                HopCandidate(rank, not weight, position, link, to.service.served_ports, cluster)
+                HopCandidate(
+                    by_health(to).priority, not weight, position, link, to.service.served_ports, cluster
+                )
             )
     return sorted(candidates)
 
@@ -79,6 +82,6 @@ def _attempts(first: HopCandidate, others: Sequence[HopCandidate]) -> tuple[str,
     Other clusters come before a second try of *first*, because each silent attempt takes seconds. A cluster
     that is drained or not stable yet comes last. One that does not answer probes is left out.
     """
-    equal = [to for to in others if to.rank <= first.rank]
-    worse = [to for to in others if first.rank < to.rank < FAILING]
+    equal = [to for to in others if to.priority <= first.priority]
+    worse = [to for to in others if first.priority < to.priority and to.priority[0] < Rank.FAILING]
     return tuple(to.target for to in (first, *equal[:_OTHERS], first, *worse[:1]))

@@ -13,8 +13,8 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.global_names import GlobalName
+from peerd.derive.routing.backends import stand_in_key
 from peerd.derive.routing.hop_attempts import HopCandidate, hop_candidates, weighted_choices
-from peerd.derive.routing.ranks import stand_in_key
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import Weights
 from peerd.derive.workloads.endpoints import ports_in

@@ -12,12 +12,13 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.routing.assignment import LoadAssignment, NameFacts
+from peerd.derive.routing.decision import FINER
 from peerd.derive.routing.hop_attempts import hop_candidates, weighted_choices
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import weight_of
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.hop import HopChoice, HopRoute
-from peerd.model.routing import OWN_CLUSTER, CallShare, Reason
+from peerd.model.routing import OWN_CLUSTER, WHOLE, CallShare, Reason
 
 
 class IstiodHopRoutes:
@@ -80,6 +81,7 @@ class IstiodHopRoutes:
         service = f"{name.namespace}/{name.name}"
         routes = self._routing.waypoint_routes(ctx, service, name.key)
         call_back = ctx.get(self._past.last_callers, service) or ()
+        is_split = any(0 < route.share < WHOLE for route in routes.values())
         for to in imports:
             reaches_pods = count_healthy(to.service.capacity) or to.origin.peer in call_back
             if (
@@ -91,7 +93,7 @@ class IstiodHopRoutes:
                 continue
             route = routes.get(to.origin.peer, CallShare(share=0))
             if route.share or to.replaces_waypoint:
-                yield to, weight_of(to, route)
+                yield to, weight_of(to, route, FINER if is_split else 1)
 
     def _choices(
         self, ctx: Context, port: int, own: FederatedService | None, peers: Sequence[tuple[Import, int]]

@@ -34,7 +34,7 @@ from peerd.derive.routing.mirror_sync import MirrorSync
 from peerd.derive.routing.rules import assign_load, assign_locally
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.traffic_distribution import is_usable
-from peerd.derive.routing.unusual_routes import routes_of_imports
+from peerd.derive.routing.unusual_routes import routes_by_name
 from peerd.derive.workloads.endpoints import by_service
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import Workload, WorkloadStatus
@@ -70,10 +70,11 @@ class LoadAssignments:
             "workloads of peers by name", workloads, _hostnames_if_ready, by_service
         )
         names = given.global_services
-        unusual = routes_of_imports(engine, names, tables.routing, names.imports)
+        unusual = routes_by_name(engine, tables.routing)
         self._routes = engine.index("routes of imports by name", unusual, lambda key, _route: key[:1])
         joined = (
             tables.routing.plans,
+            tables.routing.scales,
             tables.steering.table,
             tables.hop.names,
             tables.override_routes,
@@ -112,8 +113,9 @@ class LoadAssignments:
         for to in names.imports_of(ctx, key):
             origin, gap = to.origin, None
             route = if_healthy = routes.get(origin.peer, USUAL)
-            if name.has_entries and origin.gateway_health is not Health.GOOD:
-                if_healthy = tables.routing.route(ctx, _as_if_healthy(to, origin.share), key)
+            is_steered = name.plan is not None and origin.peer in name.plan.routes
+            if name.has_entries and origin.gateway_health is not Health.GOOD and not is_steered:
+                if_healthy = tables.routing.unsteered_route(ctx, _as_if_healthy(to, origin.share), key)
             if name.is_ordinary or not to.is_direct:
                 gap = self._mirror_sync.gap(ctx, origin.cluster, by_waypoint=by_waypoint)
             can_use_hop = uses_hop = False
@@ -199,6 +201,7 @@ class LoadAssignments:
             selects_entries=flags is None or all(istiod.selects_entries for istiod in flags.istiods),
             preference=tables.preferences.of(ctx, name, own, plan, is_mixed=request is not None),
             plan=plan,
+            scale=ctx.same(tables.routing.scales) or 1,
             is_steered=plan is not None or (policy is not None and policy.binds_us),
             hop=self._hop_facts(ctx, name) if ctx.same(tables.hop.names) else None,
             override_routes=ctx.same(tables.override_routes) or (),

@@ -177,7 +177,7 @@ def _with_fraction(route: CallShare, fraction: float) -> CallShare:
 
 
 def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> CallShare:
-    """Return a route that says why a peer gets no calls, although the rules of all modes give it some."""
+    """Return a route that says why a peer gets no calls, although `shares` gives it some."""
     if name.preference.stays_on_node and not name.serves_locally:
         return CallShare(Reason.LEFT_OUT, 0)
     if name.istiod_has_flags and (peer.has_lower_priority or _stays_in_cluster(name)):

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator
 from functools import lru_cache, partial
 
 import xxhash
-from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.hop.links import HopLinks
@@ -18,7 +17,7 @@ from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.port_order import capacity_of_port, port_groups
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing, with_ports
-from peerd.derive.routing.ranks import without_stand_in
+from peerd.derive.routing.traffic_distribution import fill_locality
 from peerd.derive.routing.waypoint_failover import StandIns
 from peerd.limits import PLACES, PORT_SETS
 from peerd.model.address import (
@@ -37,7 +36,7 @@ from peerd.model.federation import Capacity, FederatedPort, NetworkGateway, Port
 from peerd.model.hop import HOP_PORT
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import shared
-from peerd.model.routing import USUAL, WHOLE, CallShare
+from peerd.model.routing import USUAL, CallShare
 
 
 def split(capacity: int, gateways: int, before: int = 0) -> tuple[int, ...]:
@@ -51,7 +50,7 @@ def split(capacity: int, gateways: int, before: int = 0) -> tuple[int, ...]:
 
 
 def weighted_localities(
-    capacities: tuple[Capacity, ...], route: CallShare
+    capacities: tuple[Capacity, ...], route: CallShare = USUAL, scale: int = 1
 ) -> Iterator[tuple[Capacity, int, int]]:
     """Yield each locality of a peer, its weight under *route*, and the sum of the weights before it.
 
@@ -60,7 +59,7 @@ def weighted_localities(
     pods = before = 0
     for capacity in merge_localities(capacities, PLACES.value):
         pods += capacity.healthy
-        weight = route.weight(pods) - before
+        weight = route.weight(pods * scale) - before
         yield capacity, weight, before
         before += weight
 
@@ -88,17 +87,15 @@ def remote_workloads(
     services: tuple[ServicePorts, ...],
     *,
     own_network: str,
-    route: CallShare = USUAL,
     hop: NamespacedHostname | None = None,
     port_set: PortSet | None = None,
-    tag: str = "",
 ) -> dict[str, Workload]:
     """Return the Workloads of an import by uid: one for each combination of network, locality and gateway.
 
     *services* are this cluster's Services that lead to the import. They list only ports that the peer has.
     Without a gateway there is no Workload. For a peer on *own_network*, the cluster name is added to the
     network name, because ztunnel uses gateways only for other networks. A *hop* replaces the gateways.
-    With a *port_set*, the Workloads stand for all endpoints that have its ports. A *tag* changes the uids.
+    With a *port_set*, the Workloads stand for all endpoints that have its ports.
 
     A Workload that gets no calls stays, but serves no Service. If it were removed, a ztunnel that reconnects
     after our restart would keep the old one until the peer has synced, which a dead peer never does (D13).
@@ -106,7 +103,7 @@ def remote_workloads(
     by_address = {gateway.address: gateway for gateway in gateways}
     suffix = "" if port_set is None or imported.main_port in port_set.ports else str(min(port_set.ports))
     workloads: dict[str, Workload] = {}
-    for capacity, weight, before in weighted_localities((port_set or imported.service).capacity, route):
+    for capacity, weight, before in weighted_localities((port_set or imported.service).capacity):
         entrances = [gateway for gateway in by_address.values() if gateway.network == capacity.network]
         if not capacity.healthy or not entrances:
             continue
@@ -116,7 +113,7 @@ def remote_workloads(
         used = healthiest(entrances)
         shares = dict(zip(used, split(weight, len(used), before), strict=True))
         for gateway in entrances:
-            uid = remote_uid(imported, _text(capacity.network, locality, gateway.address) + suffix + tag)
+            uid = remote_uid(imported, _text(capacity.network, locality, gateway.address) + suffix)
             workloads[uid] = Workload(
                 uid=uid,
                 name=uid,
@@ -143,13 +140,6 @@ def remote_ports(theirs: tuple[FederatedPort, ...], ports: tuple[Port, ...]) -> 
         Port(port.service_port, port.target_port or targets[port.service_port])
         for port in ports
         if port.service_port in targets
-    )
-
-
-def fill_locality(locality: Locality, gateway: Locality) -> Locality:
-    """Fill the gaps in a peer's locality from the labels of its Gateway (D27)."""
-    return Locality(
-        locality.region or gateway.region, locality.zone or gateway.zone, locality.subzone or gateway.subzone
     )
 
 
@@ -193,11 +183,9 @@ class RemoteEndpoints:
             "remote workloads",
             imports,
             self._workloads,
-            joined=(given.global_services.taken_over, routing.steered),
+            joined=(given.global_services.taken_over, routing.routes),
         )
-        import_keys = given.global_services.import_keys
-        given.global_services.ports.read_by(self.wire, import_keys)
-        routing.ranks.reduced.read_by(self.wire, lambda place: import_keys(without_stand_in(place[0])))
+        given.global_services.ports.read_by(self.wire, given.global_services.import_keys)
         # Problems are checked per peer, because all services of a peer have the same problems.
         origins = engine.aggregate("origins of imports", (given.global_services.offers,), _origin)
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)
@@ -210,10 +198,10 @@ class RemoteEndpoints:
         if imported.replaces_waypoint:
             keys = (name.service for name in names if not imported.is_closed(name.service))
             names += filter(None, [self._stand_ins.of(ctx, key) for key in keys])
-        route, called = self._routing.choose(ctx, imported, names)
+        called = self._routing.called(ctx, names)
         if self._has_mirrors and not called:
             return {}  # a Workload without calls must stay only if peerd serves the ztunnels
-        return self._behind_gateways(ctx, imported, route, sorted(called, key=lambda name: name.service))
+        return self._behind_gateways(ctx, imported, sorted(called, key=lambda name: name.service))
 
     def _names(self, ctx: Context, imported: Import) -> list[ServicePorts]:
         """Return the local hostnames that lead to an import, each with the ports that the peer has too."""
@@ -221,7 +209,7 @@ class RemoteEndpoints:
         return [ServicePorts(to.service, remote_ports(imported.service.ports, to.ports)) for to in names]
 
     def _behind_gateways(
-        self, ctx: Context, imported: Import, route: CallShare, names: list[ServicePorts]
+        self, ctx: Context, imported: Import, names: list[ServicePorts]
     ) -> dict[str, Workload]:
         """Look up the gateways into an import's networks, and return its Workloads behind them, by uid."""
         own, link = self._mesh.of(ctx).network, imported.origin.peer
@@ -231,17 +219,12 @@ class RemoteEndpoints:
         gateways = [to for network in sorted(networks) for to in self._gateways.for_calls(ctx, link, network)]
         hop = None if self._has_mirrors and imported.origin.flat else self._hop.host(ctx, link)
         build = partial(remote_workloads, imported, gateways, own_network=own, hop=hop)
-        has_sets = imported.service.port_sets and not self._has_mirrors
-        if not has_sets and route.share == WHOLE:
-            return build(shared(tuple(names)), route=route)
+        if self._has_mirrors or not imported.service.port_sets:
+            return build(shared(tuple(names)))
         workloads: dict[str, Workload] = {}
-        for each in _by_port(imported) if has_sets else (None,):
-            served = [cut for to in names if (cut := with_ports(to, each.ports)).ports] if each else names
-            # A Workload has one weight, so each further share of a partial drain needs Workloads of its own.
-            shares = self._routing.by_share(ctx, imported, served) if route.share < WHOLE else None
-            for position, (share, alike) in enumerate((shares or {route.share: tuple(served)}).items()):
-                own_route, tag = replace(route, share=share), f"/{position}" if position else ""
-                workloads |= build(shared(alike), route=own_route, port_set=each, tag=tag)
+        for each in _by_port(imported):
+            served = tuple(cut for to in names if (cut := with_ports(to, each.ports)).ports)
+            workloads |= build(shared(served), port_set=each)
         return workloads
 
     def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:

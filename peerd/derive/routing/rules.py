@@ -1,7 +1,7 @@
-"""Computes where the proxies of an istiod send the calls of one hostname (`--mode=addon`).
+"""Encodes the shares of one hostname for the proxies of an istiod (`--mode=addon`).
 
-`assign_load` begins with each peer's route by the rules of all modes (decision.py), and adds what istiod can
-and cannot express. Mirrors, WorkloadEntries, the hop, the status and `explain` only read its result.
+`assign_load` begins with each peer's route by `shares`, and adds what istiod can and cannot express.
+Mirrors, WorkloadEntries, the hop, the status and `explain` only read its result.
 docs/internals/architecture.md lists the rules in their order.
 
 Each step takes the peers' assignments and returns them with some fields changed.
@@ -24,7 +24,6 @@ from peerd.derive.routing.assignment import (
     ZtunnelAssignment,
 )
 from peerd.derive.routing.hop_assignment import route_through_hop
-from peerd.derive.routing.partial_drains import kind_of
 from peerd.derive.routing.pod_counts import (
     counts_for_standbys,
     counts_with_local_pods,
@@ -102,7 +101,7 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
     pods = tuple(pod for pod in endpoints if not pod.sidecar and bool(pod.addresses) == is_direct)
     pods = _in_family_of_service(name, pods) if is_direct else pods
     if is_direct and facts.route.share < WHOLE:
-        pods = tuple(sorted(pods, key=lambda pod: kind_of(pod, to.main_port)))
+        pods = tuple(sorted(pods, key=lambda pod: _kind_of(pod, to.main_port)))
     admits_envoys = not name.is_cluster_local and to.admits_envoys(behind_our_waypoint=name.has_waypoint)
     would_disable_mtls = name.needs_sidecars and admits_envoys and _lacks_sidecars(name, to, pods)
     only_stands_by = not facts.route.share and facts.route.reason in _STILL_WORKS
@@ -126,6 +125,11 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
         ),
         status=AssignmentStatus(would_disable_mtls=would_disable_mtls),
     )
+
+
+def _kind_of(pod: Workload, main_port: int) -> tuple[bool, Locality]:
+    """Return a key that puts similar Pods together, so that a drain takes its percentage of each kind."""
+    return main_port not in {port.service_port for port in pod.services[0].ports}, pod.locality or Locality()
 
 
 def _in_family_of_service(name: NameFacts, pods: tuple[Workload, ...]) -> tuple[Workload, ...]:
@@ -347,11 +351,11 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
         if peer.hop.balances:
             return 1
         if name.is_mixed:  # the weight is relative to the local Pods
-            return peer.envoy.weight if route == peer.route else route.weight(peer.ready_pods)
+            return peer.envoy.weight if route == peer.route else route.weight(name.scale * peer.ready_pods)
         if plan is not None:
-            weight = weight_of(peer.facts.imported, route)
+            weight = weight_of(peer.facts.imported, route, name.scale)
             return ceil(weight / (1 if route.part is None else divisor)) or int(peer.link in plan.standbys)
-        usual = route.weight(peer.ready_pods)
+        usual = route.weight(name.scale * peer.ready_pods)
         if usual and peer.link in lower_priority:
             return _NEARER if lower_priority[peer.link] else 1
         return min(ceil(usual * (_NEAREST if lower_priority else 1) / divisor), 10 * ALL_PEERS)

@@ -1,4 +1,4 @@
-"""Connects the collections that decide where the calls of hostnames go. The rules are in decision.py."""
+"""Connects the collections that decide where the calls of hostnames go. The rules are in shares.py."""
 
 from collections.abc import Callable
 
@@ -12,7 +12,6 @@ from peerd.derive.network.ends import Ends
 from peerd.derive.network.inbound import InboundDrops, only_through_waypoint
 from peerd.derive.network.outbound import OutboundDrops
 from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.drained_exports import DrainedExports
 from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
@@ -23,7 +22,7 @@ from peerd.derive.routing.waypoint_failover import StandIns
 
 
 class RoutingTables:
-    """Holds what routing needs in both modes: steering, routes, remote endpoints and draining.
+    """Holds what routing needs in both modes: steering, routes and remote endpoints.
 
     *istiod_has_ours* says whether an istiod would give a global name the local endpoints of a service.
     """
@@ -54,8 +53,7 @@ class RoutingTables:
             mixed=self.mixed,
             istiod_has_ours=istiod_has_ours,
             blocked=self.outbound.blocked,
-            distance=self.preferences.distance,
-            places=self.preferences.places if given.settings.mode.has_istiod else None,
+            preferences=self.preferences,
         )
         calling_back = grants = None
         if given.settings.mode.has_istiod:
@@ -69,4 +67,3 @@ class RoutingTables:
         self.stand_ins = stand_ins = StandIns(engine, given, routing, self.for_machines, calling_back)
         self.remote = RemoteEndpoints(engine, given, routing=routing, stand_ins=stand_ins, hop=hop.links)
         self.override_routes = override_routes(engine, given.global_services, stand_ins.routes)
-        self.drained = DrainedExports(engine, given, exports, routing)

@@ -6,7 +6,7 @@ regions, and their zone if they have only one.
 """
 
 from collections import Counter
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -19,7 +19,7 @@ from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.routing.mixed_names import MixedNames
-from peerd.derive.routing.remote_endpoints import fill_locality
+from peerd.derive.routing.shares import Backend
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope
@@ -69,16 +69,24 @@ class Preferences:
         scoped = ctx.get(self._names.scoped, str(own.object))
         return "PreferNetwork" if scoped and scoped.reach.takeover and not scoped.is_selected else ""
 
-    def distance(self, ctx: Context, name: GlobalName, to: Import) -> int:
-        """Return by how many steps a hostname's traffic distribution puts a peer behind the local Pods."""
-        if self._has_mirrors:
-            info = ctx.get(self._hostnames, name.key)
-            own = info if info and info.source == SERVICE else None
-            preference = self.of(ctx, name, own, None, is_mixed=False)
-        else:
+    def locator(self, ctx: Context, name: GlobalName) -> Callable[[Backend, Import], Backend]:
+        """Return a function that adds to a peer's backend how far it is by a hostname's distribution."""
+        scopes, preference = _scopes(self._mixed.distribution(ctx, name)), self._compared(ctx, name)
+
+        def locate(backend: Backend, to: Import) -> Backend:
+            is_far, steps = Scope.NETWORK in scopes and not to.is_direct, _distance(to, preference)
+            # Without an istiod, each ztunnel compares the localities itself.
+            return backend._replace(is_far=is_far, distance=steps * self._has_mirrors, place=(is_far, steps))
+
+        return locate if scopes or preference.scopes else lambda backend, _to: backend
+
+    def _compared(self, ctx: Context, name: GlobalName) -> Preference:
+        """Return what a hostname's distribution compares among the peers, unless steering replaces it."""
+        if not self._has_mirrors:
             scopes = _scopes(self._mixed.distribution(ctx, name))
-            preference = Preference(scopes=scopes, zones=ctx.find(self.zones, ONLY))
-        return _local_closeness(preference) - _closeness(to, preference) if preference.scopes else 0
+            return Preference(scopes=scopes, zones=ctx.find(self.zones, ONLY))
+        info = ctx.get(self._hostnames, name.key)
+        return self.of(ctx, name, info if info and info.source == SERVICE else None, None, is_mixed=False)
 
     def places(
         self, ctx: Context, name: GlobalName, to: Import | None, pods: Iterable[Capacity]
@@ -89,7 +97,7 @@ class Preferences:
         levels = self.of(ctx, name, own, None, is_mixed=mixed is not None).levels
         is_apart = levels or (to and mixed and mixed.needs_gateway)  # a detour leads only to gateways
         if not is_apart or (to and not to.is_direct):
-            return {self.distance(ctx, name, to) if to else 0: count_healthy(pods)}
+            return {_distance(to, self._compared(ctx, name)) if to else 0: count_healthy(pods)}
         places = Counter[Hashable]()
         for each in pods:
             at = fill_locality(each.locality, to.origin.locality) if to else each.locality
@@ -139,6 +147,11 @@ def lower_priority_than_local(peers: Sequence[Import], preference: Preference) -
     return {to.origin.peer for to in peers if _closeness(to, preference) < _local_closeness(preference)}
 
 
+def _distance(to: Import, preference: Preference) -> int:
+    """Return by how many steps a traffic distribution puts a peer behind the local Pods."""
+    return _local_closeness(preference) - _closeness(to, preference) if preference.scopes else 0
+
+
 def _local_closeness(preference: Preference) -> int:
     """Return how near the local Pods are to the callers, on the scale of `_closeness`."""
     if Scope.NETWORK in preference.scopes:
@@ -174,6 +187,13 @@ def clusters_in_zone_conflict(peers: Sequence[Import], preference: Preference) -
         ):
             return {to.origin.cluster for to in nearest}
     return set()
+
+
+def fill_locality(locality: Locality, gateway: Locality) -> Locality:
+    """Fill the gaps in a peer's locality from the labels of its Gateway (D27)."""
+    return Locality(
+        locality.region or gateway.region, locality.zone or gateway.zone, locality.subzone or gateway.subzone
+    )
 
 
 def localities_of(to: Import) -> set[Locality]:

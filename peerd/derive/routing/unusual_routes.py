@@ -6,13 +6,10 @@ Nearly all clusters simply serve their hostnames, so only the other routes are s
 from collections.abc import Iterable
 
 from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.ranks import is_stand_in
-from peerd.derive.routing.steering_plan import SteeringPlan
-from peerd.model.federation import count_healthy
-from peerd.model.routing import USUAL, WHOLE, Affected, CallShare, ClusterRoute, Effect, Health, Reason
+from peerd.derive.routing.backends import is_stand_in
+from peerd.derive.routing.decision import Decision, Routing
+from peerd.model.routing import OWN_CLUSTER, USUAL, Affected, CallShare, ClusterRoute, Effect, Reason
 
 RoutesByName = Collection[str, tuple[ClusterRoute, ...]]
 _Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and the link
@@ -33,35 +30,26 @@ def override_routes(engine: Engine, names: GlobalServices, stand_ins: RoutesByNa
     return engine.union("overruled routes", of_closed, stand_ins)
 
 
-def routes_of_imports(
-    engine: Engine, names: GlobalServices, routing: Routing, imports: Collection[tuple[str, str], Import]
-) -> Collection[tuple[str, str], ClusterRoute]:
-    """Return the collection of the routes of those *imports* that do not simply serve their hostnames."""
-
-    def unusual(ctx: Context, _key: tuple[str, str], imported: Import) -> _Routes:
-        """Return an import's route for each of its hostnames that it does not simply serve."""
-        origin, local = imported.origin, ctx.same(names.taken_over)
-        find = routing.route if ctx.same(routing.steered) else routing.unsteered_route
-        return {
-            (key, origin.peer): ClusterRoute(origin.cluster, origin.peer, route)
-            for key in names.all_keys(ctx, imported, local)
-            if (route := find(ctx, imported, key)) != USUAL
-        }
-
-    joined = names.taken_over, routing.steered
-    return engine.derive_many("routes of imports", imports, unusual, joined=joined)
+def routes_by_name(engine: Engine, routing: Routing) -> Collection[tuple[str, str], ClusterRoute]:
+    """Return the collection of the peers' routes that are not the usual one, by hostname and link."""
+    return engine.derive_many(
+        "routes by name and link",
+        routing.routes,
+        lambda _ctx, key, routes: {
+            (name, key[0]): to for name, to in routes.items() if not is_stand_in(name)
+        },
+    )
 
 
 def unusual_routes(
-    engine: Engine, names: GlobalServices, routing: Routing, overruled: RoutesByName
+    engine: Engine, routing: Routing, overruled: RoutesByName
 ) -> Collection[tuple[str, str], ClusterRoute]:
-    """Return the collection of all routes that need an explanation, in the modes without mirrors."""
-    imports = engine.filter("unusual imports", (names.imports,), _is_unusual)
+    """Return the collection of all routes that need an explanation, without an istiod."""
     return engine.union(
         "unusual routes",
         engine.derive_many("overruled routes by link", overruled, by_link),
-        routes_of_imports(engine, names, routing, imports),
-        engine.derive_many("routes of steered names", routing.plans, _of_plan),
+        routes_by_name(engine, routing),
+        engine.derive_many("our routes for steered names", routing.decisions, _own_route),
     )
 
 
@@ -78,21 +66,12 @@ def affected_by_links(
     return engine.derive("names that links affect", effects, _affected)
 
 
-def _of_plan(_ctx: Context, key: str, plan: SteeringPlan) -> _Routes:
-    """Return the routes of a steering plan by hostname and link.
-
-    The plan of a stand-in gives none, because it is shown under the hostname that it replaces.
-    """
-    return {} if is_stand_in(key) else {(key, peer): each for peer, each in plan.routes.items()}
-
-
-def _is_unusual(imported: Import) -> bool:
-    """Return whether an import is unhealthy, drained, refused, closed or without a ready endpoint."""
+def _own_route(_ctx: Context, key: str, decision: Decision) -> _Routes:
+    route = decision.routes.get(OWN_CLUSTER, USUAL)
     return (
-        imported.health is not Health.GOOD
-        or imported.origin.share != WHOLE
-        or bool(imported.refusal or imported.refusal_of_envoys or imported.service.protection.closed)
-        or not count_healthy(imported.service.capacity)
+        {}
+        if route == USUAL
+        else {(key, OWN_CLUSTER): ClusterRoute(decision.backends[0].cluster, OWN_CLUSTER, route)}
     )
 
 

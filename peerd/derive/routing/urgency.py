@@ -1,6 +1,6 @@
 """Judges whether the newest state of its peers must reach a service at once (decision D118).
 
-It compares the clusters that get a name's calls now with those that would, by their ranks. That takes a small
+It compares the clusters that get a name's calls now with those that would, by `shares`. That takes a small
 part of the time that deriving the name does. tests/unit/derive/test_urgency.py holds it to real routing.
 
 For example, west and north each have two Pods of a service, and this cluster has none:
@@ -23,32 +23,34 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.waiting_imports import ImportKey, WaitingImports
 from peerd.derive.incremental.tables import Context, Glance
 from peerd.derive.routing.assignment import LoadAssignment
-from peerd.derive.routing.ranks import DRAINED, FAILING, FLAPPING, LOSSY, is_needed, rank_of
+from peerd.derive.routing.backends import by_health
+from peerd.derive.routing.shares import Backend, Rank, Verdict, cached_shares, is_needed
 from peerd.derive.routing.tables import RoutingTables
 from peerd.model.federation import FederatedService, count_healthy
-from peerd.model.routing import MOST_COMPARED_CLUSTERS
+from peerd.model.routing import MOST_COMPARED_CLUSTERS, OWN_CLUSTER, Health
+from peerd.model.steering import Steering
 from peerd.model.work_budget import SlowGateways
 
-_NO_PATH = FAILING + 2  # worse than each rank
+_NO_FAULT, _FAILING, _NO_PATH = (Rank.UNSTABLE, True), (Rank.FAILING, False), (Rank.FAILING + 1, False)
 
 
 class _Peer(NamedTuple):
     """A peer that has ready Pods for a name."""
 
     imported: Import
-    rank: int
-    pods: int
+    backend: Backend
     may_follow: bool
 
     @property
     def works(self) -> bool:
         """Whether its calls can stay: it answers well and is not drained, or may be about to answer."""
-        return self.rank < LOSSY or (self.may_follow and self.rank == FAILING)
+        is_good = self.backend.priority < _NO_FAULT and self.imported.health is not Health.LOSSY
+        return is_good or (self.may_follow and self.backend.priority == _FAILING)
 
     @property
     def answers(self) -> bool:
         """Whether it answers, and is not about to fail together with another peer."""
-        return self.rank < FAILING and not self.may_follow
+        return self.backend.priority < _FAILING and not self.may_follow
 
 
 _Peers = Mapping[str, _Peer]  # by link
@@ -89,8 +91,7 @@ class Urgencies:
             lambda _k, _old, to: waiting.reconsider(to.service) if to else None
         )
         self._names.offers.listen(follow_import)
-        if (blocked := self._routing.ranks.blocked) is not None:
-            blocked.listen(follow_import)
+        self._routing.backends.blocked.listen(follow_import)
 
     def _of(self, key: ImportKey) -> set[str] | None:
         """Return the links that the change of an import's names concerns, or None if one cannot wait."""
@@ -112,7 +113,7 @@ class Urgencies:
         imports = self._names.imports_of(ctx, key)
         old, new = self._peers(imports, key), self._peers([accepted.newest(to) for to in imports], key)
         name = assignment.name if (assignment := self._assignments.get(key)) else None
-        if name and name.has_entries and any(to.rank > old.get(link, to).rank for link, to in new.items()):
+        if name and name.has_entries and any(_is_worse(to, old.get(link, to)) for link, to in new.items()):
             return None  # WorkloadEntries must follow a failure at once
         ours = _Ours(
             routing.local_pods(ctx, service, key),
@@ -130,21 +131,23 @@ class Urgencies:
 
     def _peers(self, imports: list[Import], key: str) -> _Peers:
         """Return those of the *imports* that can get calls by the name *key*, if their health allows."""
-        peers = {}
+        peers, backends = {}, self._routing.backends
         for to in imports:
-            rank, link = rank_of(self._routing.ranks.judged(self._ctx, to)), to.origin.peer
-            pods = count_healthy(to.service.capacity) or count_healthy(to.service.sidecars)
-            if pods and rank is not None and not to.refusal and not to.is_closed(key):
-                peers[link] = _Peer(to, rank, pods, self._names.accepted.may_follow(link))
+            link, pods = (
+                to.origin.peer,
+                count_healthy(to.service.capacity) or count_healthy(to.service.sidecars),
+            )
+            if pods and to.health is not Health.NO_ADDRESS and not to.refusal and not to.is_closed(key):
+                backend = by_health(to, pods, is_blocked=backends.is_blocked(self._ctx, to))
+                peers[link] = _Peer(to, backend, self._names.accepted.may_follow(link))
         return peers
 
     def _callable(self, service: str, key: str, peers: _Peers) -> Iterator[set[str]]:
         """Yield the links of all *peers*, and those that remain for callers who can use only some."""
         ctx, routing = self._ctx, self._routing
         yield set(peers)
-        usable = {
-            link for link, to in peers.items() if routing.usable_rank(ctx, to.imported, key) is not None
-        }
+        backends = (routing.backends.of(ctx, to.imported, key) for to in peers.values())
+        usable = {to.link for to in backends if to.pods and to.verdict is not Verdict.CLOSED}
         if len(usable) < len(peers):
             yield usable
         guarded = {link for link, to in peers.items() if to.imported.replaces_waypoint}
@@ -155,15 +158,17 @@ class Urgencies:
 def _cannot_wait(old: _Peers, new: _Peers, ours: _Ours, slow: frozenset[str]) -> bool:
     before, after = _called(old, ours), _called(new, ours)
     was, now = _fault(old, ours), _fault(new, ours)
-    if was != now and (before == after or not before or now >= FAILING):
+    if was != now and (before == after or not before or now >= _FAILING):
         # All calls fail, or work again, and statuses must say so. Work would only slow a gateway further.
-        return not before or max(was, now) < FAILING or slow.isdisjoint(after)
+        return not before or max(was, now) < _FAILING or slow.isdisjoint(after)
     left = {link for link in before - after if link not in new or not new[link].works}
-    steady = {link for link in after if new[link].answers and new[link].rank != FLAPPING}
+    steady = {
+        link for link in after if new[link].answers and new[link].imported.health is not Health.FLAPPING
+    }
     if left and (ours.pods or steady):
         return True
     # Two gateways that are short of CPU time would hand the calls back and forth, each time for all Services.
-    overloaded = {link for link in slow if link in new and new[link].rank == FAILING}
+    overloaded = {link for link in slow if link in new and new[link].backend.priority == _FAILING}
     if left - overloaded and any(new[link].answers for link in after):
         return True
     working = [new[link] for link in before if link in new and new[link].works]
@@ -173,8 +178,10 @@ def _cannot_wait(old: _Peers, new: _Peers, ours: _Ours, slow: frozenset[str]) ->
 
 def _are_needed(returning: list[_Peer], working: list[_Peer], ours: _Ours) -> bool:
     """Return whether the *working* Pods are too few, or lack a port or a subset that the *returning* have."""
-    pods = ours.pods + sum(to.pods for to in working)
-    if ours.has_place_rules or is_needed(LOSSY, sum(to.pods for to in returning), pods, ours.min_ready):
+    pods = ours.pods + sum(to.backend.pods for to in working)
+    if ours.has_place_rules or is_needed(
+        Rank.UNSTABLE, sum(to.backend.pods for to in returning), pods, ours.min_ready
+    ):
         return True
     if ours.pods and ours.export is None:
         return False
@@ -187,18 +194,17 @@ def _parts(service: FederatedService) -> set[object]:
     return {*service.served_ports, *(group.labels for group in service.groups.groups)}
 
 
-def _fault(peers: _Peers, ours: _Ours) -> int:
-    """Return the best rank of a name if all its clusters have a fault. Otherwise the result is DRAINED."""
-    return DRAINED if ours.pods else max(DRAINED, min((to.rank for to in peers.values()), default=_NO_PATH))
+def _is_worse(new: _Peer, old: _Peer) -> bool:
+    return new.backend.priority > old.backend.priority
+
+
+def _fault(peers: _Peers, ours: _Ours) -> tuple[int, bool]:
+    """Return the best priority of a name if all its clusters have a fault, and otherwise _NO_FAULT."""
+    best = min((to.backend.priority for to in peers.values()), default=_NO_PATH)
+    return _NO_FAULT if ours.pods else max(_NO_FAULT, best)
 
 
 def _called(peers: _Peers, ours: _Ours) -> set[str]:
     """Return the links of the *peers* that get calls, unless steering chooses among them."""
-    called, healthier = set[str](), ours.pods
-    for rank in sorted({to.rank for to in peers.values()}):
-        links = [link for link, to in peers.items() if to.rank == rank]
-        pods = sum(peers[link].pods for link in links)
-        if not rank or not healthier or is_needed(rank, pods, healthier, ours.min_ready):
-            called.update(links)
-        healthier += pods
-    return called
+    backends = Backend(OWN_CLUSTER, pods=ours.pods), *(to.backend for to in peers.values())
+    return cached_shares(backends, Steering(min_ready=ours.min_ready)).parts.keys() - {OWN_CLUSTER}

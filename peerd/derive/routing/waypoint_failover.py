@@ -10,8 +10,8 @@ import msgspec
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.routing.backends import stand_in_key
 from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.ranks import stand_in_key
 from peerd.model.address import GatewayAddress, NamespacedHostname, Port, Service, ServicePorts
 from peerd.model.federation import count_healthy
 from peerd.model.routing import OWN_CLUSTER, CallShare, ClusterRoute, Reason
@@ -65,7 +65,7 @@ class StandIns:
     def _services(self, ctx: Context, key: str, service: Service) -> dict[str, Service]:
         """Return a stand-in Service for the peers' waypoints, and the hostname's Service, which uses it."""
         stand_in = stand_in_key(key)
-        if self._is_addon or not self._routing.ranks.has(ctx, stand_in):
+        if self._is_addon or not self._routing.backends.has(ctx, stand_in):
             return {}
         host = stand_in.partition("/")[2]
         waypoint = GatewayAddress(NamespacedHostname(service.namespace, host), HBONE_PORT)
@@ -99,7 +99,7 @@ class StandIns:
                 route = CallShare(imported.service.why_closed(key.partition("/")[2]), 0)
             elif not imported.pairing.in_place_of_ours:
                 route = CallShare(Reason.OTHER_POLICIES, 0)
-            elif stand_in is not None and imported.service.waypoint:
+            elif stand_in is not None and imported.replaces_waypoint:
                 route = self._routing.route(ctx, imported, stand_in.service)
             elif not route.is_called:
                 route = CallShare(route.reason, 0)

@@ -1,20 +1,25 @@
-"""Makes ztunnels give each cluster its part of a name's calls, whatever the number of its endpoints.
+"""Encodes shares for peerd's own ztunnels, where it is not enough to leave clusters out.
 
-In ztunnel a weight belongs to a Workload, and a Pod may serve many names. So each endpoint of a weighted name
-gets a copy that serves only this name. The copies are so heavy that the endpoints themselves no longer count.
-The endpoints stay in the name, because ztunnel looks up their named ports there when a peer calls.
+In ztunnel a weight belongs to a Workload, and a Pod may serve many names. So while steering or a partial
+drain splits the calls of a name, each endpoint gets a copy that serves only this name. The copies are so
+heavy that the endpoints themselves no longer count. The endpoints stay in the name, because ztunnel looks up
+their named ports there when a peer calls.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise
+from typing import NamedTuple
 
 import msgspec
 
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.port_order import port_groups
-from peerd.derive.routing.steering_plan import SteeringPlan
+from peerd.derive.routing.decision import Decision, Routing
+from peerd.derive.routing.shares import Backend, Shares
 from peerd.derive.workloads.endpoints import by_service, ports_in
+from peerd.limits import PORT_SETS
 from peerd.model.address import (
     HealthPolicy,
     LoadBalancing,
@@ -26,7 +31,8 @@ from peerd.model.address import (
     WorkloadStatus,
 )
 from peerd.model.federation import count_healthy
-from peerd.model.routing import CallShare
+from peerd.model.mesh import Settings
+from peerd.model.routing import WHOLE, CallShare
 from peerd.model.steering import copy_uid
 
 # The weight of all peers of a steered name in an Envoy. istiod multiplies it, and Envoy allows 32 bits.
@@ -35,8 +41,16 @@ _ALL_COPIES = 4_000_000_000  # the weight of all copies of a name; one weight mu
 _BITS = 8  # of a large weight
 
 
+class _Wanted(NamedTuple):
+    """The weights of the copies for some ports, by cluster. No *ports* stand for all."""
+
+    ports: frozenset[int]
+    weights: dict[str, float]
+    is_for_each_pod: bool  # otherwise a cluster's endpoints share its weight
+
+
 class Weights:
-    """Applies steering weights where peerd serves the ztunnels.
+    """Applies steering weights and partial drains where peerd serves the ztunnels.
 
     `copies` are the weighted Workloads, by uid. `services` replace the Services of the weighted hostnames.
     """
@@ -44,23 +58,30 @@ class Weights:
     def __init__(
         self,
         engine: Engine,
+        settings: Settings,
+        routing: Routing,
         *,
-        cluster: str,
-        plans: Collection[str, SteeringPlan],
         services: Collection[str, Service],
         workloads: Sequence[Collection[str, Workload]],
     ) -> None:
-        self._cluster = cluster
+        self._cluster, has_istiod = settings.cluster_id, settings.mode.has_istiod
         self.usual = services
-        self.plans = engine.filter("weighted plans", (plans,), lambda plan: plan.weighted)
+        self.plans = engine.filter("weighted plans", (routing.plans,), lambda plan: plan.weighted)
+        # With an istiod, only reports read the endpoints, and only those of weighted plans.
+        decided = engine.filter(
+            "decisions that may need copies",
+            (routing.decisions,),
+            lambda to: not has_istiod or to.is_weighted,
+        )
+        self._wanted = engine.derive("weights of copies", decided, _weights_of_copies)
         self._endpoints = engine.index_parts(
-            "endpoints of steered names", workloads, _hostnames_of, self._by_name, wanted=plans
+            "endpoints of weighted names", workloads, _hostnames_of, self._by_name, wanted=self._wanted
         )
         self.services = engine.derive("weighted services", self.plans, self._service, joined=(services,))
-        self.copies = engine.derive_many("weighted copies", self.services, self._copies, joined=(self.plans,))
+        self.copies = engine.derive_many("weighted copies", self._wanted, self._copies, joined=(services,))
 
     def endpoints(self, ctx: Context, key: str, *, only_ready: bool = True) -> dict[str, list[Workload]]:
-        """Return the Workloads of a steered name, by cluster."""
+        """Return the Workloads of a weighted name, by cluster."""
         clusters: dict[str, list[Workload]] = {}
         for workload in ctx.find(self._endpoints, key):
             if workload.status is WorkloadStatus.HEALTHY or not only_ready:
@@ -76,7 +97,7 @@ class Weights:
             return by_service(workload)
         return {entry.service: workload for entry in workload.services}
 
-    def _service(self, ctx: Context, _key: str, _plan: SteeringPlan) -> Service | None:
+    def _service(self, ctx: Context, _key: str, _plan: object) -> Service | None:
         """Return the Service of a weighted hostname without its locality preference.
 
         ztunnel would apply the preference before the weights.
@@ -88,21 +109,25 @@ class Weights:
         rest = LoadBalancing(health_policy=balancing.health_policy)
         return msgspec.structs.replace(service, load_balancing=None if rest == LoadBalancing() else rest)
 
-    def _copies(self, ctx: Context, key: str, service: Service) -> dict[str, Workload]:
-        """Return a weighted copy of each endpoint of a hostname, so that each cluster gets its fraction."""
-        plan = ctx.same(self.plans)
-        if plan is None:
+    def _copies(self, ctx: Context, key: str, wanted: list[_Wanted]) -> dict[str, Workload]:
+        """Return a weighted copy of each endpoint of a hostname, so that each cluster gets its share."""
+        if (service := ctx.same(self.usual)) is None:
             return {}
         policy = (service.load_balancing or LoadBalancing()).health_policy
         endpoints = self.endpoints(ctx, key, only_ready=policy is HealthPolicy.ONLY_HEALTHY)
-        copies = (
-            self._copy(workload, key, weight)
-            for each in plan.routes.values()
-            if each.route.part
-            for alike in _by_ports(endpoints.get(each.cluster, ()), key)
-            for workload, weight in split_weight(_ALL_COPIES * each.route.part, alike)
-            if weight
-        )
+        weighted: list[tuple[Workload, int]] = []
+        for ports, weights, is_for_each_pod in wanted:
+            for cluster, weight in weights.items():
+                own = endpoints.get(cluster, [])
+                if ports:
+                    own = [_only(to, key, listed) for to in own if (listed := ports & ports_in(to, key))]
+                if is_for_each_pod:
+                    weighted += [(to, min(_ALL_COPIES, round(weight * to.weight))) for to in own]
+                else:
+                    weighted += [
+                        pair for alike in _by_ports(own, key) for pair in split_weight(weight, alike)
+                    ]
+        copies = (self._copy(workload, key, weight) for workload, weight in weighted if weight)
         return {copy.uid: copy for copy in copies}
 
     def _copy(self, workload: Workload, key: str, weight: int) -> Workload:
@@ -121,6 +146,36 @@ class Weights:
             services=tuple(entry for entry in workload.services if entry.service == key),
             capacity=weight,
         )
+
+
+def _weights_of_copies(_ctx: Context, _key: str, decision: Decision) -> list[_Wanted] | None:
+    """Return the weights that a hostname needs. Ports with equal weights share their copies."""
+    by_weights: list[_Wanted] = []
+    for ports, result in decision.by_port:
+        if decision.is_weighted:
+            parts = ((to.cluster, result.parts.get(to.link)) for to in decision.backends)
+            wanted = _Wanted(
+                ports, {to: _ALL_COPIES * part for to, part in parts if part}, is_for_each_pod=False
+            )
+        else:
+            wanted = _Wanted(ports, _after_drains(decision.backends, result), is_for_each_pod=True)
+        equal = next((at for at, other in enumerate(by_weights) if other[1:] == wanted[1:]), None)
+        if equal is not None:
+            by_weights[equal] = wanted._replace(ports=by_weights[equal].ports | ports)
+        elif wanted.weights and len(by_weights) < PORT_SETS.value:
+            by_weights.append(wanted)
+    return by_weights or None
+
+
+def _after_drains(backends: Sequence[Backend], result: Shares) -> dict[str, float]:
+    """Return the weight of each Pod by cluster, where a partly drained one has rivals for its calls.
+
+    A ztunnel that prefers our network never mixes it with others, so only one of the two may need weights.
+    """
+    called = [to for to in backends if to.link in result.parts and result.routes[to.link].share]
+    rivals = Counter(to.is_far for to in called)
+    split = {to.is_far for to in called if result.routes[to.link].share < WHOLE and rivals[to.is_far] > 1}
+    return {to.cluster: result.routes[to.link].share for to in called if to.is_far in split}
 
 
 def _by_ports(workloads: Sequence[Workload], key: str) -> Iterator[Sequence[Workload]]:
@@ -144,10 +199,10 @@ def _only(workload: Workload, key: str, ports: frozenset[int]) -> Workload:
     return msgspec.structs.replace(workload, uid=f"{workload.uid}:{min(ports)}", services=(entry,))
 
 
-def weight_of(imported: Import, route: CallShare) -> int:
+def weight_of(imported: Import, route: CallShare, scale: int) -> int:
     """Return a peer's weight in an Envoy: by its steered fraction, or else by its ready endpoints."""
     if route.part is None:
-        return route.weight(count_healthy(imported.service.capacity))
+        return route.weight(scale * count_healthy(imported.service.capacity))
     return round(ALL_PEERS * route.part)
 
 

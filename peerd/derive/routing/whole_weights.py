@@ -25,7 +25,7 @@ def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> d
     """
     plan = name.plan
     called = [peer for peer in peers if peer.pods and not peer.has_lower_priority]
-    exact = {peer.link: total_weight(peer.pods) for peer in called}
+    exact = {peer.link: peer.route.weight(name.scale * total_weight(peer.pods)) for peer in called}
     wanted: Mapping[str, float] = exact
     if plan is not None and plan.weighted:
         whole = plan.whole_weight(local) or MIRROR_WEIGHT.value
@@ -55,7 +55,7 @@ def _after_draining(name: NameFacts, peer: PeerAssignment) -> float:
     """Return a peer's weight beside local Pods. A partial drain can leave it less than one Pod."""
     if peer.route.share == WHOLE:
         return total_weight(peer.pods)
-    weight = (total_weight(peer.pods) if peer.is_direct else peer.ready_pods) * peer.route.share / WHOLE
+    weight = total_weight(peer.pods) * peer.route.share / WHOLE
     return max(1, weight) if _must_stay(name, peer) else weight
 
 
@@ -84,7 +84,7 @@ def _minimum_weights(
     def size_to_keep(peer: PeerAssignment) -> int:
         """Return the number of Pods below which the peer must not shrink, or 0 if it may."""
         return (
-            min(total_weight(peer.pods), max_mirrored_pods(0))
+            min(peer.route.weight(name.scale * total_weight(peer.pods)), max_mirrored_pods(0))
             if has_sidecars
             or name.has_replaced_pods
             or name.has_named_subsets

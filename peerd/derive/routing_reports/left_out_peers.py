@@ -11,14 +11,14 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import some_of
-from peerd.derive.routing.ranks import Ranks, rank_of
+from peerd.derive.routing.backends import Backends
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import BRIDGE, IMPORT_NAMESPACES
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.record import Record
-from peerd.model.routing import FAULT_FIXES, Reason
+from peerd.model.routing import FAULT_FIXES, Health, Reason
 
 _Key = tuple[str, str]  # the key of the link, and the service's `<namespace>/<name>`
 _SEE_THERE = "the status of the Service in {cluster} has the fix"
@@ -43,12 +43,12 @@ class _LeftOutPeer(Record, frozen=True, order=True):
 class LeftOutPeers:
     """Says what the peers offer for a Service that has no local endpoint."""
 
-    def __init__(self, engine: Engine, given: GivenNames, ranks: Ranks) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, backends: Backends) -> None:
         self._lacks_istiod = given.settings.lacks_istiod
         self._names = names = given.global_services
         self._views = given.inputs.views
         self._links = given.gateways.remote
-        self._ranks = ranks
+        self._backends = backends
         offers = engine.derive(
             "unusual offers",
             given.inputs.imports,
@@ -65,7 +65,7 @@ class LeftOutPeers:
         """
         place, service = (local.object, local.field), str(scoped.info.object)
         keys = (scoped.definition.key, scoped.info.key) if scoped.definition else (scoped.info.key,)
-        if any(self._ranks.has(ctx, key) for key in keys):
+        if any(self._backends.has(ctx, key) for key in keys):
             return ReachProblem.OnlyElsewhere(*place, local.message, local.fix)
         peers = []
         for offer in ctx.find(self._offers, service):
@@ -95,7 +95,7 @@ class LeftOutPeers:
             and imported.origin.same_names
             and not imported.refusal
             and imported.service.local_host not in imported.service.protection.closed
-            and rank_of(imported) is not None
+            and imported.health is not Health.NO_ADDRESS
             and count_healthy(imported.service.capacity)
             and not (imported.is_direct and ctx.same(self._names.flat_endpoints) is None)
         )
@@ -128,7 +128,7 @@ class LeftOutPeers:
         if not imported.origin.same_names:
             cause = "is in another segment, where this name means another service"
             return _LeftOutPeer(cluster, cause, f"call {service.global_host}, or run its Pods here")
-        reason = imported.refusal or (Reason.NO_GATEWAY if rank_of(imported) is None else None)
+        reason = imported.refusal or (Reason.NO_GATEWAY if imported.health is Health.NO_ADDRESS else None)
         if imported.is_closed(scoped.info.key):
             reason = Reason.CLOSED
         if reason is not None:

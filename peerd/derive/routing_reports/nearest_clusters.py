@@ -16,13 +16,13 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.global_names import Definition, GlobalName
-from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.routing.traffic_distribution import fill_locality
 from peerd.derive.routing.unusual_routes import RoutesByName
-from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service, Workload, WorkloadStatus
+from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service
 from peerd.model.federation import PortSet
 from peerd.model.record import Record
-from peerd.model.routing import OWN_CLUSTER, USUAL, CallShare, ClusterRoute, Reason
+from peerd.model.routing import OWN_CLUSTER, WHOLE, CallShare, ClusterRoute, Reason
 
 _Place = tuple[bool, Locality]  # whether it is on our network, and where
 _NO_PREFERENCE = LoadBalancing()
@@ -41,10 +41,7 @@ class _Offer(Record, frozen=True):
 
 
 class NearestClusters:
-    """`routes` has the given *routes* of each hostname, and those of the peers that no ztunnel chooses.
-
-    *flat* has the endpoints of the peers on our network.
-    """
+    """`routes` has the given *routes* of each hostname, and those of the peers that no ztunnel chooses."""
 
     def __init__(
         self,
@@ -52,7 +49,6 @@ class NearestClusters:
         given: GivenNames,
         tables: RoutingTables,
         routes: RoutesByName,
-        flat: Collection[str, Workload],
     ) -> None:
         self._given, self._names, self._tables, self._unusual = given, given.global_services, tables, routes
         names = self._names
@@ -63,18 +59,11 @@ class NearestClusters:
             "services with peers on our network", (names.flat_imports,), lambda to: [to.service.resource_name]
         )
         self._own = engine.memo("places of our endpoints", self._own_offer)
-        # A partial drain leaves out some endpoints on our network, so only the Workloads tell what remains.
-        self._drained = engine.aggregate(
-            "partly drained names", (tables.routing.ranks.reduced,), _hostname_of_sum
-        )
-        self._remaining = engine.index(
-            "endpoints of partly drained names", flat, _hostnames_if_ready, wanted=self._drained
-        )
         plans, services = tables.routing.plans, (names.local_wire, names.wire)
         ours = engine.filter("names that may have Pods here", (names.names,), self._may_have_pods_here)
-        chosen: tuple[Collection[str, Any], ...] = names.shared, ours, plans, self._drained
+        chosen: tuple[Collection[str, Any], ...] = names.shared, ours, plans
         choices = engine.union("names with a choice of clusters", *chosen)
-        joined = names.definitions, routes, plans, *services, self._drained, self._remaining
+        joined = names.definitions, routes, plans, *services
         marked = engine.derive("routes with farther peers", choices, self._routes, joined=joined)
         self.routes = engine.union("routes as ztunnels follow them", marked, routes)
 
@@ -102,9 +91,9 @@ class NearestClusters:
         routes: dict[str, ClusterRoute],
     ) -> dict[str, ClusterRoute]:
         """Return the routes of the peers that no ztunnel chooses, by link."""
-        mode, is_drained = _balancing(service).mode, ctx.same(self._drained) is not None
+        mode = _balancing(service).mode
         has_rivals = len(definitions) > 1 or ctx.same(self._names.local_wire) is not None
-        if not (mode is Mode.STRICT or is_drained or (mode is Mode.FAILOVER and has_rivals)):
+        if not (mode is Mode.STRICT or (mode is Mode.FAILOVER and has_rivals)):
             return {}
         idle = {link for link, to in routes.items() if not to.route.is_called}
         name = f"{definitions[0].namespace}/{definitions[0].name}"
@@ -118,31 +107,21 @@ class NearestClusters:
         if mode is Mode.STRICT or (all_are_far and own and _serves_all(own, service)):
             offers, nearest = {}, set[str]()
         else:
-            offers = dict(self._offers(ctx, name, key, peers, routes)) | ({OWN_CLUSTER: own} if own else {})
+            offers = dict(self._offers(ctx, name, peers, routes)) | ({OWN_CLUSTER: own} if own else {})
             nearest = _nearest(offers, service, ctx.find(self._callers, ONLY) or (Locality(),))
-        marked = {}
-        for link in peers.keys() - nearest:
-            route = routes[link].route if link in routes else USUAL
-            is_emptied = route.reason is Reason.DRAINED and link in offers and not offers[link].places
-            marked[link] = _without_calls(peers[link], link, 0 if is_emptied else route.share)
-        return marked
+        shares = {
+            link: routes[link].route.share if link in routes else WHOLE for link in peers.keys() - nearest
+        }
+        return {link: _farther(peers[link], link, share) for link, share in shares.items()}
 
     def _offers(
-        self, ctx: Context, service: str, key: str, links: Iterable[str], routes: dict[str, ClusterRoute]
+        self, ctx: Context, service: str, links: Iterable[str], routes: dict[str, ClusterRoute]
     ) -> Iterator[tuple[str, _Offer]]:
-        """Yield the endpoints of each link for a *service* and the *key* of its hostname."""
-        remaining: dict[str, set[tuple[_Place, frozenset[int]]]] = {}
-        for pod in ctx.same(self._remaining) or ():
-            ports = (port.service_port for to in pod.services if to.service == key for port in to.ports)
-            at = True, pod.locality or Locality()
-            remaining.setdefault(pod.cluster_id, set()).add((at, frozenset(ports)))
+        """Yield the endpoints of each link for a *service*."""
         for link in links:
             if to := ctx.get(self._imports, (link, service)):
-                offer = _offer(to)
-                if to.is_direct and ctx.same(self._drained) is not None:
-                    offer = _Offer(frozenset(remaining.get(to.origin.cluster, ())))
                 only_ports = routes[link].route.only_ports if link in routes else ()
-                yield link, offer.only(only_ports) if only_ports else offer
+                yield link, _offer(to).only(only_ports) if only_ports else _offer(to)
 
     def _own_offer(self, ctx: Context, names: tuple[str, str]) -> _Offer | None:
         """Return our endpoints for a pair of service and hostname, or None if we have none."""
@@ -210,10 +189,11 @@ def _serves_all(own: _Offer, service: Service) -> bool:
 
 
 def _offer(to: Import) -> _Offer:
+    ready = to.service.capacity or to.service.sidecars  # ztunnels call those with HBONE on our network
     return _Offer(
         frozenset(
             ((to.is_direct, fill_locality(pods.locality, to.origin.locality)), each.ports)
-            for each in to.service.port_sets or (PortSet(to.service.declared_ports, to.service.capacity),)
+            for each in to.service.port_sets or (PortSet(to.service.declared_ports, ready),)
             for pods in each.capacity
             if pods.healthy
         )
@@ -228,17 +208,6 @@ def _balancing(service: Service) -> LoadBalancing:
     return service.load_balancing or _NO_PREFERENCE
 
 
-def _hostname_of_sum(hostname_and_rank: tuple[str, int], _total: object) -> list[tuple[str, int]]:
-    return [(hostname_and_rank[0], 1)]
-
-
-def _hostnames_if_ready(_uid: str, pod: Workload) -> list[str]:
-    return [entry.service for entry in pod.services] if pod.status is WorkloadStatus.HEALTHY else []
-
-
 @lru_cache(maxsize=1 << 13)
-def _without_calls(cluster: str, link: str, share: int) -> ClusterRoute:
-    """Return the route of a peer that is too far away, or that a drain has left no *share*."""
-    return ClusterRoute(
-        cluster, link, CallShare(Reason.FARTHER, share) if share else CallShare(Reason.DRAINED, 0, part=0)
-    )
+def _farther(cluster: str, link: str, share: int) -> ClusterRoute:
+    return ClusterRoute(cluster, link, CallShare(Reason.FARTHER, share))

@@ -14,7 +14,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
 from peerd.derive.routing.assignment import LoadAssignment
-from peerd.derive.routing.decision import fault_of
+from peerd.derive.routing.backends import fault_of
 from peerd.derive.routing.real_shares import weights_for_caller
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName

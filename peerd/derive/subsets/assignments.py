@@ -15,7 +15,8 @@ from peerd.derive.exports.label_subsets import LabelSubset, label_keys
 from peerd.derive.imports.imported_services import import_key
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
-from peerd.derive.routing.ranks import BLOCKED, rank_of
+from peerd.derive.routing.backends import by_health
+from peerd.derive.routing.shares import Rank
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.subsets.addresses import SubsetAddresses
 from peerd.derive.subsets.callers import SubsetCallers
@@ -216,8 +217,8 @@ class SubsetAssignments:
         policy = ctx.get(self._tables.steering.table, key)
         order, ranks = policy.steering.failover if policy else (), {}
         for each in peers:
-            peer, rank = each.peer, rank_of(each.peer.facts.imported)
-            works = rank is not None and rank < BLOCKED and peer.route.reason in _MAY_BE_CALLED
+            peer, rank = each.peer, by_health(each.peer.facts.imported).priority
+            works = rank[0] < Rank.BLOCKED and peer.route.reason in _MAY_BE_CALLED
             enters, is_absent = each.waypoint.all_enter, not any(to.pods for to in each.of(subset))
             stands_by = not peer.route.is_called
             if enters and stands_by and peer.facts.imported.service.protection.refuses_waypoints:

@@ -17,9 +17,8 @@ from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, LoadAssignment, PeerAssignment
 from peerd.derive.routing.envoy_choice import Endpoint, Fractions, divide_requests, fixed_shares, mix
 from peerd.derive.routing.real_shares import with_fractions
-from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.derive.routing.tables import RoutingTables
-from peerd.derive.routing.traffic_distribution import localities_of, main_locality
+from peerd.derive.routing.traffic_distribution import fill_locality, localities_of, main_locality
 from peerd.derive.subsets.records import Member, PeerMembers, SubsetAssignment
 from peerd.derive.subsets.weights import can_be_heavy, envoy_weight
 from peerd.limits import STATUS_NAMES

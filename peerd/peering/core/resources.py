@@ -117,7 +117,7 @@ def service_payload(service: FederatedService) -> bytes:
         ],
     )
     capacity = _capacity_field(message, is_routed=bool(service.protection.routed_hosts))
-    capacity.extend(_encode_capacity(c, service.offered) for c in service.capacity if c.healthy)
+    capacity.extend(_encode_capacity(c) for c in service.capacity if c.healthy)
     if service.steering is not None:
         summary = message.summary
         summary.failover, summary.weights, summary.min_ready = service.steering.texts
@@ -508,13 +508,12 @@ def _decode_addresses(addresses: Iterable[pb.DataPlaneAddress]) -> tuple[DataPla
     return tuple(DataPlaneAddress(each.type, each.value, each.port, each.control_port) for each in addresses)
 
 
-def _encode_capacity(capacity: Capacity, offered: int = 100) -> pb.Capacity:
+def _encode_capacity(capacity: Capacity) -> pb.Capacity:
     place = capacity.locality
     return pb.Capacity(
         network=capacity.network,
         locality=pb.Locality(region=place.region, zone=place.zone, subzone=place.subzone),
-        healthy=_offered(capacity.healthy, offered),
-        undrained=0 if offered == 100 else capacity.healthy,
+        healthy=capacity.healthy,
     )
 
 
@@ -539,10 +538,6 @@ def _decode_capacity(
 
 def _unchanged(value: Any) -> Any:
     return value
-
-
-def _offered(healthy: int, percent: int) -> int:
-    return max(1, (healthy * percent + 50) // 100) if percent else 0
 
 
 def _port(port: pb.Port) -> FederatedPort:

@@ -18,6 +18,7 @@ SERVICES = 20
 SEEDS = range(int(os.environ.get("PEERD_TEST_SITUATIONS", "200")) // SERVICES)
 METRICS = {"name": "http-metrics", "port": 9090, "targetPort": "metrics"}
 ADDED = {"name": "http-new", "port": 9000, "targetPort": 9000}
+_HEALTHS = *[Health.GOOD] * 9, Health.RECOVERING, Health.FLAPPING, Health.LOSSY, *[Health.FAILING] * 2
 _DISTRIBUTIONS = "", "", "", "Any", "Any", "PreferClose", "PreferClose", "PreferNetwork", "PreferRegion"
 
 
@@ -41,10 +42,7 @@ class RandomMesh:
             for number, name in enumerate(["west", "north", "south"], 2)
         ]
         self.zones = random.choice(["a", "abc"])
-        self.health = {
-            site: random.choice([*[Health.GOOD] * 5, Health.RECOVERING, Health.FAILING])
-            for site in self.peers
-        }
+        self.health = {site: random.choice(_HEALTHS) for site in self.peers}
         self.drained = {site: random.choice([0, 0, 0, 0, 0, 0, 0, 30, 75, 99, 100]) for site in self.peers}
         self.situations = [self._situation(f"s{seed}-{number}", number) for number in range(SERVICES)]
         self.drafts = [situation.draft for situation in self.situations]

@@ -5,6 +5,7 @@ case in which istiod cannot give these shares, and `Wish.tolerance` says how far
 """
 
 from collections import Counter
+from itertools import permutations
 from typing import NamedTuple
 
 from peerd.model.routing import Health
@@ -33,15 +34,21 @@ class Wish:
         self._asks_for_name = "solo.io/service-scope" in meta["labels"]
         self._pods = {site: pods for site in list(draft.services) if (pods := draft.serving(site, "app", 80))}
         self._sites = self._healthiest()
+        drained = [site for site in self._sites if self._keeps(site) < 1]
+        self._outcomes = [self._shares_after(order) for order in permutations(drained)]
 
     def shares(self):
-        """Return each cluster's share of the calls in per cent."""
+        """Return each cluster's share of the calls in per cent: the mean of all orders of the drains."""
+        outcomes = self._outcomes
+        return {cluster: sum(each[cluster] for each in outcomes) / len(outcomes) for cluster in outcomes[0]}
+
+    def _shares_after(self, drains):
+        """Return the shares if these clusters are drained in turn, and each loses exactly its percentage."""
         if not self._sites:
             return {}
         if EAST in self._sites and not (self._is_ordinary or self._asks_for_name):
             return {EAST.name: 100}
-        groups = self._groups()
-        parts = self._divide(groups)
+        parts = self._divide(self._groups(), drains)
         if self._takes_nearest_pods():
             parts = self._nearest_pods(parts)
         return {site.name: 100 * part / sum(parts.values()) for site, part in parts.items()}
@@ -86,7 +93,9 @@ class Wish:
         """Return by how many points the share of *cluster* may be off."""
         shares = self.shares_of(version)
         called = [site for site in self._sites if site.name in shares]
-        exact = max(1, shares.get(cluster, 0) / 10)
+        # The manual does not say which of several drains comes first.
+        by_order = [each.get(cluster, 0) for each in self._outcomes]
+        exact = max(1, shares.get(cluster, 0) / 10) + (max(by_order) - min(by_order)) / 2
         is_whole = all(self._keeps(site) == 1 and len(self._pods[site]) >= self._min_ready for site in called)
         if EAST not in called or len(called) == 1 or (self._weights.get(EAST.name) and is_whole):
             return exact
@@ -104,16 +113,19 @@ class Wish:
 
         def rank(site):
             health, is_drained = self._mesh.health.get(site, Health.GOOD), self._mesh.drained.get(site) == 100
-            return health is Health.FAILING, is_drained, health is Health.RECOVERING and not is_drained
+            doubts = {Health.RECOVERING: 1, Health.FLAPPING: 2, Health.LOSSY: 2}.get(health, 0)
+            return health is Health.FAILING, is_drained, 0 if is_drained else doubts
 
         pods = Counter()
         for site, members in self._pods.items():
             pods[rank(site)] += len(members)
-        good, recovering = (False, False, False), (False, False, True)
-        is_needed = pods[good] < max(2 * pods[recovering], self._min_ready)
-        return [
-            site for site in self._pods if rank(site) == min(pods) or (is_needed and rank(site) == recovering)
-        ]
+
+        def is_called(site):
+            healthier = sum(count for other, count in pods.items() if other < rank(site))
+            enough = {1: 2 * pods[rank(site)], 2: pods[rank(site)] / 2}.get(rank(site)[2])
+            return not healthier or (enough and healthier < max(enough, self._min_ready))
+
+        return list(filter(is_called, self._pods))
 
     def _groups(self):
         """Steps 4 and 5: return the groups of clusters in their order, each member with its weight."""
@@ -152,19 +164,24 @@ class Wish:
         )
         return 3 if elsewhere else 2 - has_zone
 
-    def _divide(self, groups):
-        """Offer the calls to each group in turn. What a cluster gives up goes to those that keep all."""
-        parts, left = {}, 1
-        is_met = sum(groups[0].values()) >= self._min_ready
-        for group in groups[:1] if is_met and not self._has_order() else groups:
-            total, keeps = sum(group.values()), {}
+    def _divide(self, groups, drains=()):
+        """Offer the calls to each group in turn. What a cluster gives up goes to those with enough Pods."""
+        parts = {}
+        for group in groups:
+            total, left = sum(group.values()), 1 - sum(parts.values())
             for site, weight in group.items():
                 ready = len(self._pods[site]) if self._weights.get(site.name) else total
-                keeps[site] = self._keeps(site) * min(1, ready / (self._min_ready or 1))
-                parts[site] = left * keeps[site] * weight / total
-            left = 1 - sum(parts.values())
-            if able := {site: weight for site, weight in group.items() if keeps[site] == 1}:
-                return parts | {site: parts[site] + left * able[site] / sum(able.values()) for site in able}
+                if ready < self._min_ready:
+                    parts[site] = left * weight / total * ready / self._min_ready * self._keeps(site)
+            able = {site: weight for site, weight in group.items() if site not in parts}
+            is_steered, left = self._has_order() or bool(parts), 1 - sum(parts.values())
+            parts |= {site: left * weight / sum(able.values()) for site, weight in able.items()}
+            if len(able) == 1 and is_steered and self._keeps(*able) < 1:
+                parts[next(iter(able))] *= self._keeps(*able)
+            elif able:
+                for site in drains:
+                    _pass_on(parts, site, 1 - self._keeps(site), able.keys())
+                break
         return parts
 
     def _takes_nearest_pods(self):
@@ -204,3 +221,12 @@ class Wish:
 
     def _is_direct(self, site):
         return site == EAST or not (site.is_far or self._has_waypoint(site))
+
+
+def _pass_on(parts, site, fraction, group):
+    """Give a *fraction* of the calls of a *site* to the others of its *group*, by what these have."""
+    if site in group and (others := group - {site}):
+        lost, theirs = parts[site] * fraction, sum(parts[other] for other in others)
+        parts[site] -= lost
+        for other in others:
+            parts[other] *= 1 + lost / theirs

@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from contextlib import suppress
 
 from tests.conformance.side_effects.judge import Breach, cases_of, faults_of, shrunk
+from tests.conformance.side_effects.wishes import breaches_of_shares
 
 
 def main() -> int:
@@ -14,6 +15,7 @@ def main() -> int:
     parser.add_argument("--pairs", type=int, default=2000, help="how many pairs to judge")
     parser.add_argument("--seed", type=int, default=1000, help="the first set-up")
     parser.add_argument("--shrink", type=int, default=1, help="how many breaches of each kind to shrink")
+    parser.add_argument("--pure", action="store_true", help="judge only the function `shares`")
     options = parser.parse_args()
     gc.freeze()
     gc.set_threshold(200_000)
@@ -22,9 +24,16 @@ def main() -> int:
     seed = options.seed
     with suppress(KeyboardInterrupt):
         while tally["pairs"] < options.pairs:
-            for fault in faults_of(list(cases_of(seed)), tally):
+            found = (
+                breaches_of_shares(seed, tally) if options.pure else faults_of(list(cases_of(seed)), tally)
+            )
+            for fault in found:
                 tally["faults"] += 1
-                if isinstance(fault, Breach) and len(kinds[fault.title]) < options.shrink:
+                if (
+                    isinstance(fault, Breach)
+                    and not options.pure
+                    and len(kinds[fault.title]) < options.shrink
+                ):
                     kinds[fault.title].append(fault)
                     fault = shrunk(fault)  # noqa: PLW2901
                 print(f"seed {seed}: {fault}", flush=True)

@@ -46,7 +46,7 @@ def _clusters(random: Random) -> dict[str, Place]:
         clusters[key] = Place(
             flat=random.random() < flat,
             region=random.choice(["us", "eu"]),
-            health=random.choice([*["GOOD"] * 8, "RECOVERING", "FAILING"]),
+            health=random.choice([*["GOOD"] * 14, "RECOVERING", "FLAPPING", "LOSSY", "FAILING", "FAILING"]),
             drain=random.choice([*[0] * 7, 10, 30, 75, 100, 100]),
             addresses=random.choice([1, 1, 1, 2]),
         )

@@ -131,8 +131,8 @@ def policy_past_no_gateway(law: int, pair: Pair) -> float:
 
 
 def recovering_peer(law: int, pair: Pair) -> float:
-    """For up to 45 s, a peer that has just failed gets calls only if the stable Pods are too few."""
-    is_recovering = any(to.health == "RECOVERING" for to in pair.before.peers.values())
+    """A peer that has just failed, or that loses packets, gets calls only if the stable Pods are too few."""
+    is_recovering = any(to.health in {"RECOVERING", "FLAPPING", "LOSSY"} for to in pair.before.peers.values())
     return ALL if law in {2, 6} and is_recovering else 0
 
 

@@ -70,14 +70,16 @@ def _in_words(setup: Setup) -> Iterator[str]:
         yield f"{key}[{traits} | {pods}]"
 
 
-def _is_of_neighbours(edit: Edit) -> bool:
+def is_of_neighbours(edit: Edit) -> bool:
     return edit.__module__ == neighbours.__name__
 
 
-def breach_of(case: Case, after: Setup, old: Loads, new: Loads, tally: Counter[str]) -> Breach | None:
+def breach_of(
+    case: Case, after: Setup, loads: tuple[Loads, Loads], tally: Counter[str], exceptions: Any = EXCEPTIONS
+) -> Breach | None:
     """Return the worst breach of a law that no exception excuses."""
-    at = "far" if "far" in after.clusters else case.at
-    tolerance, found = EXACT if _is_of_neighbours(case.edit) else TOLERANCE, []
+    (old, new), at = loads, "far" if "far" in after.clusters else case.at
+    tolerance, found = EXACT if is_of_neighbours(case.edit) else TOLERANCE, []
     called = {call.name for call, load in (*old.items(), *new.items()) if load.by_cluster()[at] > EXACT}
     for call, load in old.items():
         pair = Pair(case.setup, after, at, call, load, new.get(call, NO_ANSWER), call.name not in called)
@@ -85,7 +87,7 @@ def breach_of(case: Case, after: Setup, old: Loads, new: Loads, tally: Counter[s
             continue
         for law in LAWS_OF[case.edit]:
             points = LAWS[law](pair)
-            for exception in EXCEPTIONS:
+            for exception in exceptions:
                 if points > tolerance and (excused := exception(law, pair)):
                     points -= excused
                     tally[f"calls excused by {exception.__name__}"] += 1
@@ -101,7 +103,7 @@ def judge(case: Case, clusters: Clusters | None = None) -> Breach | None:
     clusters = clusters or Clusters(case.setup)
     clusters.show(case.setup)
     old = loads_of(clusters)
-    return breach_of(case, after, old, _loads_after(clusters, case, after), Counter())
+    return breach_of(case, after, (old, _loads_after(clusters, case, after)), Counter())
 
 
 def _loads_after(clusters: Clusters, case: Case, after: Setup) -> Loads:
@@ -115,7 +117,7 @@ def cases_of(seed: int) -> Iterator[Case]:
     """Yield edits of one random set-up. Those that cost most, or seldom find a fault, are left out often."""
     setup, random = draw(seed), Random(f"edits {seed}")
     for edit in LAWS_OF:
-        chance = 0.15 if edit in NEED_NEW_PEERDS else 0.5 if _is_of_neighbours(edit) else 1
+        chance = 0.15 if edit in NEED_NEW_PEERDS else 0.5 if is_of_neighbours(edit) else 1
         places = random.sample(list(setup.clusters), len(setup.clusters))
         cases = [Case(setup, edit, at, random.randrange(1000)) for at in places]
         if random.random() < chance and (case := next((to for to in cases if to.edited()), None)):
@@ -135,9 +137,9 @@ def faults_of(cases: list[Case], tally: Counter[str]) -> Iterator[Breach | str]:
             yield f"{case.edit.__name__} in {case.at}: {error} {clusters.faults()}\n  {after.text()}"
             return
         tally.update(["pairs", f"pairs in {setup.mode}", *(f"pairs of law {n}" for n in LAWS_OF[case.edit])])
-        if breach := breach_of(case, after, old, new, tally):
+        if breach := breach_of(case, after, (old, new), tally):
             yield breach
-        is_unrelated = _is_of_neighbours(case.edit) and LAWS_OF[case.edit]
+        is_unrelated = is_of_neighbours(case.edit) and LAWS_OF[case.edit]
         if is_unrelated and (changed := entrances ^ clusters.entrances()):
             yield f"{case.edit.__name__} in {case.at} changes the gateways: {changed}"
     clusters.show(setup)

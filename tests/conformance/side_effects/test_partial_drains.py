@@ -19,13 +19,22 @@ def _share_of_west(setup: Setup) -> float:
     return loads_of(Clusters(setup))[Call("ztunnel-a", "ordinary", 80)].by_cluster()["west"]
 
 
+@MODES
+def test_a_small_drain_beside_a_large_one_takes_at_most_its_percentage(mode: str) -> None:
+    clusters = {key: _place(["a http"] * 12) for key in ("east", "west", "north")}
+    clusters["north"].drain = 75
+    assert _share_of_west(Setup(mode, clusters)) == pytest.approx(46, abs=2)
+    clusters["west"].drain = 10
+    assert 40 <= _share_of_west(Setup(mode, clusters)) <= 44
+
+
 def test_a_name_that_only_the_drained_peer_has_keeps_its_pods() -> None:
     west = _place(["a http"] * 2, flat=True, drain=90, extras=["alias"])
     loads = loads_of(
         Clusters(Setup("standalone", {"east": _place(["a http"] * 2), "west": west}, scope=True))
     )
     assert str(loads[Call("ztunnel-a", "alias", 80)]) == "west 100 busiest 50"
-    assert str(loads[Call("ztunnel-a", "global", 80)]) == "east 100 busiest 50"
+    assert str(loads[Call("ztunnel-a", "global", 80)]) == "east 95 west 5 busiest 47.5"
 
 
 @MODES
@@ -38,17 +47,15 @@ def test_a_farther_peer_does_not_count(mode: str, drain: int, distribution: str)
         "west": _place(["a http"] * 12, flat=True, drain=50),
         "north": _place(["a http"] * 30, region="eu", drain=drain),
     }
-    assert _share_of_west(Setup(mode, clusters, True, distribution)) == pytest.approx(25)
+    assert _share_of_west(Setup(mode, clusters, True, distribution)) == pytest.approx(25, abs=0.01)
 
 
 @MODES
 @pytest.mark.parametrize(("name", "workers"), [("alpha", 0), ("mid", 3), ("zulu", 9)])
-def test_on_one_network_it_leaves_out_an_exact_number_of_main_pods(
-    mode: str, name: str, workers: int
-) -> None:
+def test_on_one_network_only_the_main_pods_count(mode: str, name: str, workers: int) -> None:
     west = _place(["a http", "b http"] * 6 + ["a"] * workers, flat=True, drain=50)
     setup = Setup(mode, {"east": _place(["a http"] * 12), "west": west}, names={"west": name})
-    assert _share_of_west(setup) == pytest.approx(25)
+    assert _share_of_west(setup) == pytest.approx(25, abs=0.01)
 
 
 def test_its_weights_give_envoys_no_pod_without_the_main_port() -> None:

@@ -10,11 +10,12 @@ from typing import Any
 
 import pytest
 
-from peerd.derive.routing.partial_drains import Pools
+from peerd.derive.routing import shares
 from tests.conformance.side_effects import edits, neighbours
 from tests.conformance.side_effects.clusters import Clusters
 from tests.conformance.side_effects.judge import Breach, Case, cases_of, faults_of, judge, shrunk
 from tests.conformance.side_effects.setups import Place, Setup
+from tests.conformance.side_effects.wishes import breaches_of_shares
 
 FIRST = int(os.environ.get("PEERD_TEST_SEED") or 0)
 SEEDS = range(FIRST, FIRST + int(os.environ.get("PEERD_TEST_MESHES", "36")))
@@ -24,6 +25,10 @@ SEEDS = range(FIRST, FIRST + int(os.environ.get("PEERD_TEST_MESHES", "36")))
 def test_an_edit_has_no_side_effect(seed: int) -> None:
     if fault := next(faults_of(list(cases_of(seed)), Counter()), None):
         pytest.fail(str(shrunk(fault) if isinstance(fault, Breach) else fault), pytrace=False)
+
+
+def test_the_function_shares_keeps_the_laws():
+    assert [str(breach) for seed in SEEDS for breach in breaches_of_shares(seed, Counter())] == []
 
 
 def _place(pods: int, **traits: Any) -> Place:
@@ -212,7 +217,7 @@ def test_peerd_reports_where_a_peers_rules_overrule_a_law(name: str, exception: 
 
 
 def test_the_judge_finds_a_wrong_rule_and_shrinks_its_example(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Pools, "weight", lambda _pools, _distance, share: share // 10)
+    monkeypatch.setattr(shares, "_factor", lambda to, _size, _total: to.keeps / 100_000)
     clusters = {"east": _place(8), "west": _place(8), "north": _place(1, addresses=2)}
     setup = Setup("standalone", clusters, rollout_window=True)
     breach = shrunk(judge(Case(setup, edits.more_drain, "west", seed=1)))

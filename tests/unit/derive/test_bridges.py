@@ -130,7 +130,6 @@ def test_within_one_network_a_sidecar_with_hbone_is_called_directly(callers):
     assert importer.federation[KEY].idle == ()
 
 
-@pytest.mark.xfail(reason="the search for the nearest cluster counts only ambient Pods", strict=True)
 def test_the_status_says_that_a_sidecar_with_hbone_gets_the_calls():
     assert on_our_network(SIDECAR, callers=None, ours=RunMode.STANDALONE).federation[KEY].called == ("west",)
 

@@ -23,14 +23,14 @@ COSTS = {  # keys that the engine runs, and records that it stores
     ("standalone", "Pod of a shared Service"): (8, 9),
     ("standalone", "Service"): (18, 17),
     ("standalone", "shared Service"): (76, 63),
-    ("standalone", "import with a new name"): (27, 30),
-    ("standalone", "import of a known name"): (16, 9),
+    ("standalone", "import with a new name"): (28, 31),
+    ("standalone", "import of a known name"): (17, 10),
     ("addon", "Pod"): (4, 5),
     ("addon", "Pod of a shared Service"): (8, 9),
     ("addon", "Service"): (20, 17),
     ("addon", "shared Service"): (102, 68),
-    ("addon", "import with a new name"): (125, 64),
-    ("addon", "import of a known name"): (82, 29),
+    ("addon", "import with a new name"): (120, 62),
+    ("addon", "import of a known name"): (77, 27),
 }
 FEW = 5  # objects of each kind exist already, so that nothing is the first of its kind
 MORE = 20

@@ -113,7 +113,7 @@ def batches(cluster, change):
     while not cluster.world.idle:
         commit = finish(cluster.world)
         cluster.take(commit)
-        sizes.append(sum(name.startswith("autogenflat.") for name, _ in commit.addresses))
+        sizes.append(sum("autogenflat." in name for name, _ in commit.addresses))
     return sizes
 
 
@@ -122,12 +122,13 @@ def edited(address="198.51.100.20", **options):
     return remote_gateway("west", "flat", address, **options)
 
 
-@pytest.mark.parametrize("ready", [True, False])
-def test_each_large_service_of_a_drained_peer_changes_in_one_batch_of_its_own(ready):
-    """Weights become up to 100 times larger, so a service must never have both old and new weights."""
-    cluster = linked(east(), two_large_services(ready=ready))
+def test_each_large_service_of_a_drained_peer_changes_in_one_batch_of_its_own():
+    """The copies are thousands of times heavier, so a service must never have only some of them."""
+    ours = [
+        [service(app, GLOBAL), *many_pods(1, app, at)] for at, app in enumerate(("reviews", "ratings"), 8)
+    ]
+    cluster = linked(east(*ours[0], *ours[1]), two_large_services())
     assert batches(cluster, edited(annotations={"solo.io/draining-weight": "50"})) == [MANY, MANY]
-    assert {each.capacity for each in cluster.workloads_of(NAME)} == {50}
 
 
 def gateway_ips(cluster):

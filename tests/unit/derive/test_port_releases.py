@@ -140,7 +140,8 @@ def test_a_peer_that_gets_no_calls_does_not_deepen_a_drain(mode, idle):
 def test_a_peers_own_port_undoes_its_drain_only_for_that_port():
     mesh = mesh_in(Mesh, app("east", 1), lambda to: app(to, 0, 3 * (to == "west")), flat=True)
     drain(mesh, "west", 99)
-    assert (percent(mesh, ORDINARY), percent(mesh, ORDINARY, 9090)) == ({"east": 100}, {"west": 100})
+    assert percent(mesh, ORDINARY) == {"east": 99, "west": 1}
+    assert percent(mesh, ORDINARY, 9090) == {"west": 100}
 
 
 @pytest.mark.provokes("TooManyPorts")
@@ -157,7 +158,7 @@ def test_a_peer_with_hundreds_of_ports_displaces_no_other_and_leaves_the_entries
 def test_a_canary_does_not_round_a_drained_peer_up():
     mesh = mesh_in(Mesh, app("east", 1), lambda to: app(to, int(to == "west"), int(to == "west")))
     drain(mesh, "west", 75)
-    assert percent(mesh, ORDINARY) == {"east": 50, "west": 50}
+    assert percent(mesh, ORDINARY) == {"east": 83, "west": 17}
 
 
 def test_peers_that_have_none_of_our_ports_yield_to_a_dead_one_that_has():
@@ -177,4 +178,4 @@ def test_a_partial_drain_takes_its_percentage_of_each_port(flat):
     )
     drain(mesh, "west", 50)
     assert percent(mesh, ORDINARY, 9090) == {"east": 75, "west": 25}
-    assert percent(mesh, ORDINARY)["west"] == 43
+    assert percent(mesh, ORDINARY)["west"] == 40

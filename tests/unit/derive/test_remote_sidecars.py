@@ -2,7 +2,6 @@
 
 import pytest
 
-from peerd.derive.incremental.tables import FlowError
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import manifests
 from tests.support.reported import Reported
@@ -63,12 +62,7 @@ def test_a_gateway_without_the_port_next_to_one_with_it_is_reported():
     ("weight", "other", "expected"),
     [
         ("0", sidecar("old-1", "old", "10.8.0.1"), {"203.0.113.7": 1, "203.0.113.9": 1}),
-        pytest.param(
-            "50",
-            sidecar("old-1", "old", "10.8.0.1"),
-            {"203.0.113.7": 33, "203.0.113.9": 100},
-            marks=pytest.mark.xfail(raises=FlowError, strict=True),
-        ),
+        ("50", sidecar("old-1", "old", "10.8.0.1"), {"203.0.113.7": 33, "203.0.113.9": 100}),
         ("100", sidecar("old-1", "old", "10.8.0.1"), {"203.0.113.9": 1}),
         ("100", pod("old-1", "old", "10.8.0.1"), {"203.0.113.7": 1}),  # sidecars cannot call it
     ],
