@@ -13,7 +13,7 @@ from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS
 from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.builders.policies import allow, deny, make, rule
-from tests.support.oracles.beside import manifests
+from tests.support.oracles.through_istiod import manifests
 from tests.support.reported import Reported
 from tests.support.rigs.clusters import gone, pod, put, remote_gateway, service
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint

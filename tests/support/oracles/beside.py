@@ -1,5 +1,0 @@
-"""Moved to through_istiod.py."""
-
-from tests.support.oracles.through_istiod import manifests
-
-__all__ = ["manifests"]
