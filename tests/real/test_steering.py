@@ -1,6 +1,9 @@
 """The annotations failover, weights and min-ready steer the calls of real ztunnels."""
 
 import json
+import subprocess
+import sys
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
@@ -171,3 +174,18 @@ def test_spill_over_begins_and_ends(steered):
     steered.settle({east: 57, west: 29, north: 14})
     _serve(east, "second", ready=True)
     steered.settle({east: 100})
+
+
+def test_a_partial_drain_takes_its_percentage_and_calls_still_prefer_our_network(steered):
+    east, west, north = steered
+    steered.annotate()
+    drain = Path(sys.executable).with_name("peerd"), "multicluster", "drain", north.context
+    try:
+        subprocess.run([*drain, "--weight=50"], check=True, timeout=120)
+        steered.settle({east: 100})
+        _serve(east, "first", "second", ready=False)
+        steered.settle({west: 75, north: 25})
+        assert _is_near(steered.count(1000), {west: 75, north: 25}, 5)
+    finally:
+        subprocess.run([*drain, "--weight=0"], check=True, timeout=120)
+    steered.settle({west: 50, north: 50})
