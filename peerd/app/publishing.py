@@ -259,7 +259,7 @@ class Publishing:
             installation,
             self.peer_changed,
             other_roots=roots,
-            priority_class=config.gateway_priority_class,
+            priority_class="" if config.gateway_priority_class == "none" else config.gateway_priority_class,
             now=self._clock.time,
         )
 

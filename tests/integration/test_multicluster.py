@@ -8,6 +8,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
+from peerd.model import balancers
 from peerd.model.keys import IMPORT_NAMESPACES, IMPORTERS, ISSUER, LINKED_FROM
 from peerd.operate.trees import conditions
 from peerd.publish.conditions import CONNECTED
@@ -125,12 +126,18 @@ async def test_a_second_gateway_in_istio_eastwest_runs_with_the_parameters_of_th
 
     expose = "expose", "--context=west", "--namespace=istio-eastwest"
     printed = [tree["kind"] for tree in yaml.safe_load_all(await run(*expose, "--generate"))]
-    assert printed == ["Role", "RoleBinding", "ConfigMap", "Gateway"]
+    assert printed == ["Role", "RoleBinding", "ResourceQuota", "ConfigMap", "Gateway"]
     for _ in range(2):  # the second run must not take the parameters away
         await run(*expose)
         assert [tree["spec"]["infrastructure"] for tree in gateways(west)] == [reference, reference]
     service = west.api.admin.get(kube_object("Service", "istio-eastwest", "istio-eastwest"))
     assert service["spec"]["loadBalancerSourceRanges"] == ["10.0.0.0/8"]
+    assert balancers.INTERNAL.items() <= service["metadata"]["annotations"].items()
+    deployment = west.api.admin.get(kube_object("Deployment", "istio-eastwest", "istio-eastwest"))
+    assert deployment["spec"]["template"]["spec"]["priorityClassName"] == "system-cluster-critical"
+    await run(*expose, "--no-internal-load-balancer", code=1)  # nobody answers its question
+    await run(*expose, "--no-internal-load-balancer", "--yes")
+    await until(lambda: not balancers.internal_marks(west.api.admin.get(service)["metadata"]["annotations"]))
 
     # The stand-in has the first gateway's identity, so the second one does not work yet.
     link_command = "link", "--from=east", "--to=west", "--wait=0"

@@ -1,7 +1,9 @@
 """A Gateway can link clusters only if it is in a namespace that the operator trusts."""
 
+import msgspec
 import pytest
 
+from peerd.model.kube.gateway import GatewayWithoutRole
 from peerd.model.mesh import Settings
 from tests.support.reported import Reported
 from tests.support.rigs.clusters import namespace, pod, service, system
@@ -30,6 +32,16 @@ def derived(*objects, settings=None):
 def served(seen):
     """Return everything that clients and gateways receive."""
     return {name: part for name, part in seen.parts.items() if name != "diagnostics"} | {"info": seen.info}
+
+
+@pytest.mark.provokes("NamespaceLacksRole")
+@pytest.mark.parametrize("class_name", ["istio-remote", "istio-eastwest"])
+def test_a_gateway_in_an_unused_istio_eastwest_does_nothing(class_name):
+    change = a_link("istio-eastwest", class_name)
+    marked = GatewayWithoutRole(**msgspec.structs.asdict(change.object))
+    seen = derived(msgspec.structs.replace(change, object=marked))
+    assert served(seen) == served(derived()) != served(derived(change))
+    assert "NamespaceLacksRole" in {each.code for each in seen.parts["diagnostics"].values()}
 
 
 @pytest.mark.provokes("NamespaceNotTrusted")

@@ -30,7 +30,7 @@ def meshes(monkeypatch, tmp_path):
         ca = secret("cacerts", make_cluster_ca(root("common"), name, time.time()))
         meshes.add(name, *recorded("default"), ca).public_address = f"203.0.113.{number}"
     for contexts in ("east,north", "west"):
-        succeed(meshes, JOIN.replace("east,west", contexts))
+        succeed(meshes, JOIN.replace("east,west", f"{contexts} --no-internal-load-balancer"))
     return meshes
 
 

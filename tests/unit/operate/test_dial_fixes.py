@@ -156,6 +156,19 @@ def test_the_other_failures_of_a_gateway(step, reason, expected):
     assert expected in fix(east_with(data=[dial(DATA, step, reason)]), check=links.data)
 
 
+@pytest.mark.parametrize(
+    ("address", "reason", "may_be_private"),
+    [
+        ("10.0.0.7:15008", "no answer within 5 s", True),
+        ("10.0.0.7:15008", "Connection refused", False),
+        ("34.0.0.7:15008", "no answer within 5 s", False),
+    ],
+)
+def test_silence_at_a_private_address_names_the_choice_of_a_public_one(address, reason, may_be_private):
+    advice = fix(east_with(data=[dial(address, "tcp", reason)]), check=links.data)
+    assert ("--no-internal-load-balancer" in advice) == may_be_private
+
+
 @pytest.mark.parametrize("cause", [dialling.Cause.UNKNOWN_ROOT, dialling.Cause.OUR_ROOT_UNKNOWN])
 def test_joined_clusters_get_a_missing_root_from_join(cause, monkeypatch):
     east, west = east_with([dial(CONTROL, "tls", "refused", cause=cause)]), west_under_another_root()

@@ -216,7 +216,7 @@ def test_a_new_cluster_gets_the_common_values_or_needs_its_own(meshes, values):
     assert "INTERNET" not in succeed(meshes, ALL)
     assert north.releases["peering"]["eastwest"]["service"] == INTERNAL
     before = east.state()
-    before["Gateway", SYSTEM, "north"][2]["addresses"][0]["value"] = north.public_address
+    before["Gateway", SYSTEM, "north"][2]["addresses"][0]["value"] = north.address
     assert "north: the gateway's load balancer may be OPEN" in succeed(
         meshes, ALL + values({"contexts": {"north": {}}})
     )

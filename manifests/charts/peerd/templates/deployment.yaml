@@ -76,7 +76,7 @@ spec:
             - --gateway-size=xlarge
             {{- end }}
             {{- if ne (.Values.priorityClassName | default "") "system-cluster-critical" }}
-            - --gateway-priority-class={{ .Values.priorityClassName }}
+            - --gateway-priority-class={{ .Values.priorityClassName | default "none" }}
             {{- end }}
             {{- with .Values.gateways.namespaces }}
             - --gateway-namespaces={{ join "," . }}
