@@ -107,8 +107,8 @@ WORKLOAD_FIELDS = Limit("workload_fields", 4_096, "groups of fields",
 # -- objects ----------------------------------------------------------------------------------------------
 
 SOURCE_FILE_BYTES = Limit("source_file_bytes", 64 * _MIB, "bytes",
-    "The file is refused; its last good objects stay.",
-    "A manifest is parsed in memory. Larger files are a mistake, or belong in an API server.")
+    "The file is refused before it is read. The last good objects of a manifest stay.",
+    "Manifests, and the files of settings and values, are parsed in memory. Larger ones are a mistake.")
 CARD_BYTES = Limit("card_bytes", _MIB, "bytes",
     "The command refuses the card.",
     "A card needs 1 KiB, and up to 2 KiB for each root.")
@@ -247,7 +247,7 @@ PROBE_FRAMES = Limit("probe_frames", 100, "frames",
 
 CA_FILE_BYTES = Limit("ca_file_bytes", _MIB, "bytes",
     "The file is refused.",
-    "A Kubernetes Secret cannot be larger, so every real CA file fits.")
+    "A Kubernetes Secret cannot be larger, so every real certificate, key or token fits.")
 CSR_BYTES = Limit("csr_bytes", 64 * _KIB, "bytes",
     "The certificate request is refused.",
     "The largest real request, with an RSA key of 8192 bits, has less than 4 KiB of PEM.")

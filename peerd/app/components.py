@@ -127,7 +127,7 @@ class Components:
             self.federation,
             replica=self.instance,
             owner=self.world.own_addresses.owner,
-            probe_failover=config.follows_probes,
+            probe_failover=config.probe_failover,
             emit=self.pipeline.submit,
             changed=self._path_changed,
             silenced=self._dead_connections.note_silence if config.mode.has_istiod else None,

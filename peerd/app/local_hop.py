@@ -23,7 +23,7 @@ class LocalHop:
     def __init__(self, config: ServeConfig, parts: Parts, emit: Callable[[Sequence[Change]], None]) -> None:
         self._network = parts.network
         self._emit = emit
-        self._probes = config.steering
+        self._probes = config.probe_failover
         self.resources = HopResources(parts.clock, config.system_namespace, config.peer_service_account)
         self._prober = Prober(
             clock=parts.clock, resolve=resolve_host, resolve_announced=resolve_host, changed=self._probed

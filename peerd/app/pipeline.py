@@ -64,7 +64,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         network=config.network,
         revision=config.revision,
         peering=config.peering,
-        probe_failover=config.follows_probes,
+        probe_failover=config.probe_failover,
         domain=config.cluster_domain,
         peer_service_account=config.peer_service_account,
         mode=config.mode if config.source.startswith("kube") else RunMode.NO_API_SERVER,

@@ -15,7 +15,7 @@ from peerd.cli.parameters import ListText, UserPath
 from peerd.files import read_file
 from peerd.model import forms
 from peerd.model.config import SETTINGS, ServeConfig, Setting
-from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
+from peerd.model.documents import UnreadableFileError, read_settings, without_duplicates
 from peerd.model.forms import ConfigError
 from peerd.model.mode import LEAVE_MODE, REMOVED_MODES
 from peerd.model.units import parse_duration
@@ -73,6 +73,8 @@ def resolve(
 
     Raises ConfigError: a value is invalid, a required setting is missing, or the file has an unknown key.
     """
+    if steering := environment.get("PEERD_STEERING"):  # it must not lose its effect silently
+        raise ConfigError("PEERD_STEERING", steering, "was removed", "rename it to PEERD_PROBE_FAILOVER")
     keys = {} if file is None else _read_file(file)
     values: dict[str, Any] = {}
     for setting in SETTINGS:
@@ -102,7 +104,7 @@ def resolve(
 
 def _read_file(path: Path) -> dict[str, str]:
     try:
-        tree = read_settings(read_file(path))
+        tree = without_duplicates(read_settings(read_file(path)))
     except OSError as error:
         problem = f"cannot be read: {error.strerror}"
         raise ConfigError("--config", str(path), problem, "name a YAML file") from error
@@ -114,10 +116,6 @@ def _read_file(path: Path) -> dict[str, str]:
         return {}
     if not isinstance(tree, dict):
         raise ConfigError("--config", str(path), "is not a mapping", "write one `option: value` per line")
-    for key in tree:
-        if isinstance(key, DuplicateField):
-            problem = f"has {key.name} twice (line {key.line})"
-            raise ConfigError("--config", str(path), problem, "remove one of the two")
     unknown = sorted(str(key) for key in tree if key not in _BY_NAME)
     if unknown:
         near = difflib.get_close_matches(unknown[0].replace("_", "-"), _BY_NAME, 1)

@@ -18,11 +18,11 @@ from peerd.explain.steps import (
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.older_versions import bars_importer
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.links import PeerProblem
 from peerd.model.problems.paths import PathProblem
 from peerd.model.routing import LOSS_FIX, WORKLOADS_FIX, Reason
+from peerd.model.wording import bars_importer
 
 
 def unseen(cluster: str, home: View, far: View | None) -> str:

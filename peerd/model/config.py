@@ -450,15 +450,6 @@ class ServeConfig(Record, frozen=True):
             choices=("on", "off"),
         ),
     ] = True
-    steering: Annotated[
-        bool,
-        Setting(
-            "",
-            "The older name of probe-failover. If either is off, probes move no calls.",
-            kind="switch",
-            choices=("on", "off"),
-        ),
-    ] = True
     linking: Annotated[
         str,
         Setting(
@@ -683,10 +674,6 @@ class ServeConfig(Record, frozen=True):
     def _host(self, service: str) -> str:
         revision = f"-{self.revision}" if self.revision else ""
         return f"{service}{revision}.{self.system_namespace}.svc"
-
-    @property
-    def follows_probes(self) -> bool:
-        return self.probe_failover and self.steering
 
     @property
     def links_itself(self) -> bool:

@@ -11,8 +11,8 @@ from peerd.model.balancers import hint_for_unreachable
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import ISSUER
 from peerd.model.mode import RunMode
-from peerd.model.older_versions import awaits_link_back, renewal_takes_hours
 from peerd.model.record import Record
+from peerd.model.wording import awaits_link_back, renewal_takes_hours
 from peerd.operate import card_links, gateway_needs, linked_from, manifests
 from peerd.operate.apply import owner_of, plan_gateway
 from peerd.operate.card import Card
@@ -139,9 +139,7 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     pin = wanted.pin or any(
         ISSUER.name in (each.tree["metadata"].get("annotations") or {}) for each in touched
     )
-    pin |= (
-        kept is None and side.overview.follows_renewals and forms.fits(forms.SHA256, card.certificates.issuer)
-    )
+    pin |= kept is None and forms.fits(forms.SHA256, card.certificates.issuer)
     summary = []
     if card in wanted.cards:
         own, allowed = parse_spiffe_id(side.overview.identity), card.cluster in wanted.replace
@@ -179,8 +177,6 @@ async def _kept_pin(side: Side, card: Card, link: Link) -> str | None:
     """
     if not link.pin and owner_of(link.tree):
         return ""
-    if not side.overview.follows_renewals:
-        return None
     cas = (await followed(side.cluster, side.overview.system_namespace, link)).accepted(time.time())
     return link.pin if card.certificates.issuer in cas and len(cas) > 1 else None
 

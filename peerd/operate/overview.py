@@ -90,14 +90,12 @@ class Overview(Basics, frozen=True, kw_only=True):
     cluster_domain: str = "cluster.local"
     global_names: bool = True
     only_asked_names: bool = False
-    follows_renewals: bool = False
-    knows_takeover_rules: bool = False
     closing_rules: int = 0
     ca_address: str = ""  # of the CA that signs; empty if peerd does
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)
     importers: tuple[str, ...] = ()
     linked_from: tuple[KnownCluster, ...] | None = None  # None: this peerd admits clusters without a link
-    trusted_domains: tuple[TrustedDomain, ...] | None = None
+    trusted_domains: tuple[TrustedDomain, ...] = ()
 
     def roots_of(self, trust_domain: str) -> tuple[str, ...]:
         """Return the SHA-256 of the roots that the CA or the mesh configuration has for *trust_domain*."""
@@ -106,7 +104,7 @@ class Overview(Basics, frozen=True, kw_only=True):
     def trusted_roots(self, trust_domain: str) -> set[str]:
         """Return the same, and also the roots under which *trust_domain* is listed."""
         roots = set(self.roots_of(trust_domain))
-        for each in self.trusted_domains or ():
+        for each in self.trusted_domains:
             if each.name == trust_domain:
                 roots.update((each.root,) if each.root else self.roots_of(self.trust_domain))
         return roots

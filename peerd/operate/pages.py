@@ -78,7 +78,6 @@ class PeerRow(Part, frozen=True):
     told_addresses: tuple[str, ...] = ()
     told_control_addresses: tuple[str, ...] | None = None
     pinned_issuers: tuple[str, ...] = ()
-    follows_renewals: bool | None = None
     admitted_issuers: tuple[str, ...] = ()  # the CAs that may call us because of this link
     peer_network: str = ""  # as the peer names it
     draining: int = 0

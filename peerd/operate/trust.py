@@ -73,7 +73,7 @@ def plan_trust(side: Side, other: Stranger, consent: Consent) -> tuple[Addition,
     """Return what *side* must list to trust *other*; raises NotDoneError if that needs more consent."""
     here, domain = side.overview, other.trust_domain
     own = set(here.roots_of(here.trust_domain))
-    listed = {each.root for each in here.trusted_domains or () if each.name == domain}
+    listed = {each.root for each in here.trusted_domains if each.name == domain}
     wanted: dict[str, x509.Certificate | None] = {}
     if consent.roots and not here.ca_address:  # only peerd's own CA gives ztunnels an approved root
         approved = consent.roots - listed - own
@@ -83,8 +83,6 @@ def plan_trust(side: Side, other: Stranger, consent: Consent) -> tuple[Addition,
         wanted[""] = None
     if not wanted and here.trusted_roots(domain).isdisjoint(other.roots):
         raise NotDoneError(_what_is_missing(side, other, shares_root=shares_root))
-    if wanted and here.trusted_domains is None:
-        raise NotDoneError(f'cluster "{side.name}": its peerd is too old to list trust domains; upgrade it')
     if wanted and not forms.fits(forms.TRUST_DOMAIN, domain):
         raise NotDoneError(f'the card of cluster "{other.cluster}": {domain!r} is not a trust domain')
     return tuple(

@@ -206,6 +206,6 @@ def deletion(side: Side, link: Link) -> Write:
 def _plan_deletion(side: Side, link: Link) -> Step:
     lines = [f'Gateway {link} deleted in cluster "{side.name}"']
     domain = annotation(link.tree, TRUST_DOMAIN.name) or side.overview.trust_domain
-    if any(trusted.name == domain for trusted in side.overview.trusted_domains or ()):
+    if any(trusted.name == domain for trusted in side.overview.trusted_domains):
         lines.append(f"{domain} stays trusted until you delete its ConfigMap with the label {DOMAIN_LABEL}")
     return Step("\n  ".join(lines), [deletion(side, link)], side.cluster.context)

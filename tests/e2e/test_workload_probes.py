@@ -10,7 +10,7 @@ async def test_only_the_service_whose_pods_are_all_dead_leaves_the_cluster(new_p
         await cluster.deploy("reviews", 10)
         await cluster.deploy("ratings", 20, 21)
         cluster.own_gateway(1)
-        cluster.settings["steering"] = True
+        cluster.settings["probe_failover"] = True
         await cluster.start()
     gateway = await west.replica(1)
     east.link_through(west, 1)

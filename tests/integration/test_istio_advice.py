@@ -80,7 +80,6 @@ async def test_istiod_keeps_its_own_rule_through_all_printed_values(istio, tmp_p
     (usual,) = await upgrade()
     assert await upgrade(*await advice(*JOIN)) == (usual, *TAKEOVER_RULES)
     assert await advice(*JOIN) == []
-    assert await upgrade(*await advice(*JOIN, "--image=peerd:0.6.0")) == (usual,)
 
     (own,) = await upgrade("meshConfig: {serviceScopeConfigs: [{servicesSelector: {matchLabels: {a: b}}}]}")
     precheck = "check", "--precheck", "--only=join", "--context=east"

@@ -64,7 +64,7 @@ class Pair:
 
 @pytest.fixture
 async def pair(two_api_servers, mesh):
-    flags = f"--heartbeat-seconds={HEARTBEAT_SECONDS}", "--steering=on"  # west has a gateway here
+    flags = f"--heartbeat-seconds={HEARTBEAT_SECONDS}", "--probe-failover=on"  # west has a gateway here
     pair = Pair(*await mesh.pair(two_api_servers, flags=flags))
     await pair.begin()
     return pair

@@ -100,7 +100,7 @@ async def cluster(tmp_path):
         source="dir:none",
         state_dir=str(tmp_path / "state"),
         cluster_id="home",
-        steering=False,  # no gateway runs here
+        probe_failover=False,  # no gateway runs here
         xds_addr="127.0.0.1:0",
         peer_addr="127.0.0.1:0",
         http_addr="127.0.0.1:0",

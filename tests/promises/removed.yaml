@@ -15,4 +15,8 @@ The label istio.io/global=false now keeps a Service local:
   problems: [SharedDespiteLabel]
 
 Only releases before 0.12.0 needed them:
-  problems: [RoutesNotCompared]
+  problems: [PinCannotFollow, RoutesNotCompared]
+
+The setting steering was a second name of probe-failover, and suggested weights:
+  commands: [peerd serve --steering=]
+  settings: [steering=$PEERD_STEERING, steering=off, steering=on]

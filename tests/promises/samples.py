@@ -58,7 +58,7 @@ class Restored(Cluster):
     """The cluster east on a copy of a released state directory. No peer or inventory is reachable."""
 
     def __init__(self, sample, root, certificates, **settings):
-        super().__init__("east", root, certificates, steering=True, **settings)
+        super().__init__("east", root, certificates, probe_failover=True, **settings)
         self.delete("system")
         for manifest in (sample / "manifests").iterdir():
             self.write(manifest.stem, manifest.read_text().replace("PEER_PORT", str(unused_ports(1)[0])))

@@ -205,10 +205,6 @@ class CheckProblem(Area):
         means="the certificate of a cluster's CA or root has expired, or will within a week",
         remedy="renew it now, as docs/platform/certificates.md describes",
     )
-    PinCannotFollow = Warn[str, str](
-        "{cluster} pins the CA of {peer}, whose peerd is too old to prove a renewal",
-        "upgrade peerd in {peer} before either cluster gets a new CA",
-    )
     RootNotTrusted = Error[str, str, str](
         "{cluster} does not trust the root of {peer}",
         "{fix}",

@@ -16,7 +16,7 @@ from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.operate.clusters import peerd_command
 from peerd.operate.overview import OVERVIEW
-from peerd.operate.pages import DIAGNOSTICS, MESH, PEERS
+from peerd.operate.pages import DIAGNOSTICS, MESH
 from peerd.operate.roots import members as read_members
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, key_of
@@ -45,7 +45,6 @@ def certs(mesh: Mesh) -> Iterator[Line]:
     """Check that no CA expires soon, and that linked clusters trust each other's CAs."""
     findings = [finding for here in mesh.clusters for finding in _expiry(here)]
     findings += [_distrust(here, other) for here, other in _pairs(mesh) if here.trusts(other) is False]
-    findings += [finding for here in mesh.clusters for finding in _rigid_pins(here)]
     findings += _absent(mesh)
     fine = "the CAs are valid, and linked clusters trust each other's CAs"
     yield line_of(findings, fine if len(mesh.clusters) > 1 else "the CA is valid")
@@ -76,14 +75,6 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
             since="" if left > 0 else issuer.not_after,
             works="everything until then" if left > 0 else "open connections",
         )
-
-
-def _rigid_pins(here: ClusterFacts) -> Iterator[Finding]:
-    with suppress(UnknownError):
-        for row in here.page(PEERS):
-            if row.pinned_issuers and row.follows_renewals is False:
-                problem = CheckProblem.PinCannotFollow(f"Gateway/{row.gateway}", "", here.name, row.cluster)
-                yield found(problem, works="everything until then")
 
 
 def _pairs(mesh: Mesh) -> Iterator[tuple[ClusterFacts, ClusterFacts]]:

@@ -8,7 +8,7 @@ from peerd.derive.objects.istiod_flags import NEEDED_FLAGS, flag_problem, istiod
 from peerd.model.diagnostic import Level
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
-from peerd.model.mirror_secret import MirrorsView, is_mirror_secret
+from peerd.model.mirror_secret import is_mirror_secret
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
@@ -77,9 +77,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 def mirrors(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that every istiod reads the mirror of every peer."""
-    here.page(BASICS)
-    is_old = not here.pages(MIRRORS) and not any("mirrors" in replica.problems for replica in here.replicas)
-    view = MirrorsView() if is_old else here.page(MIRRORS)
+    view = here.page(MIRRORS)
     # After a while peerd reports this itself, with a more exact cause.
     reported = {(problem.code, problem.object): problem for problem in here.diagnostics}
     findings = list(_former_secrets(here))
@@ -176,8 +174,6 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
 def _secrets(here: ClusterFacts) -> Iterator[Finding]:
     namespace = here.overview.system_namespace
     for name in dict.fromkeys(name for view in _writers(here) for name in view.leftover_secrets):
-        if is_mirror_secret(name):  # a replica of an older release lists it
-            continue
         fix = here.kubectl("delete", "secret", name, "--namespace", namespace)
         problem = CheckProblem.RemoteSecretLeft(f"Secret/{namespace}/{name}", "", name, fix)
         yield found(problem, reason="peering does not need them, and they cause istiod to watch that cluster")

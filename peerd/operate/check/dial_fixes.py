@@ -9,7 +9,6 @@ from contextlib import suppress
 
 from peerd.model.balancers import hint_for_unreachable
 from peerd.model.mode import RunMode
-from peerd.model.older_versions import dial_cause
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link
@@ -66,7 +65,7 @@ class _FailedDial:
         self._link = link
         self._dial = dial
         self._plane = plane
-        self._cause = dial.cause or dial_cause(dial.failed, dial.reason)
+        self._cause = dial.cause
         self._name = link.peer
         self._peer = mesh.find(link.cluster)
         self._relink = relink(here, mesh, link)

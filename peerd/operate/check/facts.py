@@ -9,10 +9,9 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from peerd.model.diagnostic import UNLISTED, Diagnostic
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.gateway import entrance_classes
 from peerd.model.mode import RunMode
-from peerd.model.older_versions import with_code
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.check.findings import Finding
@@ -128,7 +127,7 @@ class ClusterFacts(Record, frozen=True):
 
     @property
     def basics(self) -> Basics:
-        """What even the oldest peerd says about itself; raises UnknownError."""
+        """What peerd says about itself in any mode; raises UnknownError."""
         return self.page(BASICS)
 
     @property
@@ -138,15 +137,13 @@ class ClusterFacts(Record, frozen=True):
 
     @property
     def diagnostics(self) -> list[Diagnostic]:
-        """The problems that any replica reports. An older peerd's status says more about Services."""
-        every = {problem for page in self.pages(DIAGNOSTICS) for problem in page}
-        kept = (each for each in every if each.code != UNLISTED or not each.object.startswith("Service/"))
-        return sorted(map(with_code, kept))
+        """The problems that any replica reports."""
+        return sorted({problem for page in self.pages(DIAGNOSTICS) for problem in page})
 
     @property
     def listed(self) -> tuple[TrustedDomain, ...]:
         """The trust domains that the operator has listed; raises UnknownError."""
-        return self.overview.trusted_domains or ()
+        return self.overview.trusted_domains
 
     def trusts(self, other: "ClusterFacts") -> bool | None:
         """Whether this cluster accepts the root of *other* for its trust domain; None if that is unknown."""

@@ -8,13 +8,11 @@ from peerd import __version__
 from peerd.model.versions import Version, dotted, numbers, tag_of
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
+from peerd.operate.oldest_release import OLDEST
 from peerd.operate.plan import tools
 from peerd.operate.plan.charts import own_charts
 from peerd.operate.plan.shell import inline
 from peerd.operate.plan.steps import Release
-
-_OLDEST_IMAGE = (0, 6, 0)
-"""Older releases lack flags that the chart passes."""
 
 
 def image_in(values: Mapping[str, Any]) -> str:
@@ -40,8 +38,8 @@ def check_image(image: str) -> str:
         f"{image} has the tag of release {dotted(release)}, but this command has the chart of {__version__}"
     )
     fix = "take both from the same release"
-    if release < _OLDEST_IMAGE:
-        raise NotDoneError(f"{text}, with which it would not start; {fix}")
+    if release < OLDEST:
+        raise NotDoneError(f"{text}, for which it is too old; {fix}")
     return f"{text}; {fix}"
 
 

@@ -9,7 +9,7 @@ from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import GATEWAY, ROOTS_KEY
 from peerd.model import keys
 from peerd.model.kube.gateway import REMOTE_CLASS
-from peerd.model.older_versions import awaits_link_back
+from peerd.model.wording import awaits_link_back
 from peerd.operate import link, pins
 from peerd.operate.control_plane import PageError
 from peerd.operate.describe import describe

@@ -8,7 +8,7 @@ from functools import partial
 
 from peerd.kube.resources import DEPLOYMENT, SECRET
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
-from peerd.model.older_versions import awaits_link_back
+from peerd.model.wording import awaits_link_back
 from peerd.operate.control_plane import PEERDS, PageError, running_replicas
 from peerd.operate.join.linking import read_links
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, revision_of

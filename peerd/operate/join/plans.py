@@ -101,8 +101,6 @@ async def _plan_peerds(plan: Plan, sites: Sequence[Site], joining: set[Site]) ->
     installed = {site: await read_live(site) for site in sites}
     choosing.choose(plan, installed)
     images.choose(plan, installed, joining)
-    for site in sites:
-        await takeovers.plan_downgrade(plan, site)
     first_install = len(plan.steps)
     planned = {site: await releases.plan_install(plan, site, live) for site, live in installed.items()}
     if upgraded := [e for e in sites if e.peerd and not e.has_foreign_peerd and not e.journal.installed]:

@@ -10,10 +10,8 @@ from peerd.kube.base import FORBIDDEN, NOT_FOUND
 from peerd.kube.resources import CONFIG_MAP, GATEWAY, SERVICE
 from peerd.model import keys
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
-from peerd.operate.check.istio_releases import image_of
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install.fit import release_of
 from peerd.operate.join.linking import trusted_namespaces
 from peerd.operate.join.scope_rules import as_values, missing_rules, rules_in, with_rules, without_rules
 from peerd.operate.join.site import Plan, Site, keeps_changes, manager_of
@@ -21,8 +19,6 @@ from peerd.operate.overview import read_overview
 from peerd.operate.plan.steps import Later, Write, patch
 from peerd.operate.trees import NAMESPACE, Tree, label
 
-_FIRST_RELEASE = (0, 7, 0)
-"""Older peerds take the rules for an export."""
 _USUAL_NAMESPACES = {"istio-eastwest", "istio-gateways", "istio-ingress"}  # of Istio's gateways
 _RULES = f"rules for {keys.TAKEOVER}"
 _EFFECT = f"Services with {keys.TAKEOVER} get the endpoints of peers; no further Service is exported"
@@ -47,27 +43,13 @@ async def plan_rules(plan: Plan, site: Site) -> None:
 
 
 async def plan_values(plan: Plan, site: Site) -> None:
-    """Plan the missing rules as a step for istiod's owner. Refuse an image that would misread them."""
+    """Plan the missing rules as a step for istiod's owner."""
     for tree in await _lacking(site) if await _has_takeovers(site) else ():
         plan.add(site, f"For {keys.TAKEOVER}, add {_values_with(tree)}", "")
-    if _misreads(site, site.options.image):
-        _refuse_downgrade(plan, site, await _having(site))
-
-
-async def plan_downgrade(plan: Plan, site: Site) -> None:
-    """Plan to remove the rules before an older peerd starts, which would export their Services."""
-    if _misreads(site, site.journal.image):
-        trees = await _having(site)
-        _refuse_downgrade(plan, site, [tree for tree in trees if not _can_edit(tree, without_rules)])
-        effect = "those to a Service that has only that label STAY IN THIS CLUSTER, as in the older release"
-        _plan_removal(plan, site, trees, effect)
 
 
 async def plan_removal(plan: Plan, site: Site) -> None:
-    _plan_removal(plan, site, await _having(site), "none fails, because the links are gone")
-
-
-def _plan_removal(plan: Plan, site: Site, trees: list[Tree], effect: str) -> None:
+    trees, effect = await _having(site), "none fails, because the links are gone"
     if ours := [tree for tree in trees if _can_edit(tree, without_rules)]:
         plan.add(
             site, f"Remove the {_RULES} from {_names(ours)}", effect, *_writes(site, ours, without_rules)
@@ -75,15 +57,6 @@ def _plan_removal(plan: Plan, site: Site, trees: list[Tree], effect: str) -> Non
     plan.chores += (
         f"{site}: if istiod's values have the {_RULES}, add {_values_without(tree)}" for tree in trees
     )
-
-
-def _refuse_downgrade(plan: Plan, site: Site, trees: list[Tree]) -> None:
-    for tree in trees:
-        plan.refuse(
-            site,
-            f"--image: an older peerd takes the {_RULES} in {_names([tree])} for an export. To remove them"
-            f" first, add {_values_without(tree)}",
-        )
 
 
 def _values_with(tree: Tree) -> str:
@@ -133,23 +106,17 @@ async def _has_takeovers(site: Site) -> bool:
     return False
 
 
-def _misreads(site: Site, image: str) -> bool:
-    """Return whether *image* is too old for the rules. Without a version in its tag, --downgrade decides."""
-    release = release_of(image)
-    return release < _FIRST_RELEASE if release else site.options.downgrade
-
-
 async def _opens_nothing(site: Site) -> bool:
-    """Return whether no program takes the rules for an export, as Istio's gateway and older peerds do."""
+    """Return whether no program takes the rules for an export, as Istio's gateway does."""
     gateways = await site.cluster.client.list(GATEWAY, empty_on={NOT_FOUND})
     operators = trusted_namespaces(site) | _USUAL_NAMESPACES  # a tenant's Gateway must not change the plan
     classes = {to["spec"]["gatewayClassName"] for to in gateways if to["metadata"]["namespace"] in operators}
-    image = site.options.image or site.journal.image
-    if site.remote_secrets or ISTIOS_EAST_WEST_CLASS in classes or _misreads(site, image):
+    if site.remote_secrets or ISTIOS_EAST_WEST_CLASS in classes:
         return False
-    if site.peerd and (release_of(image) or image in {site.journal.image, image_of(site.peerd)}):
-        with suppress(NotDoneError, PageError):
-            return (await read_overview(site.cluster)).knows_takeover_rules
+    if site.peerd:
+        with suppress(NotDoneError, PageError):  # one that does not answer may be too old for the rules
+            await read_overview(site.cluster)
+            return True
     return not site.peerd
 
 

@@ -156,6 +156,7 @@ def replica(cluster, *others, name="peerd-0", **pages):
             "overview": overview(cluster),
             "peers": [peer_row(f"istio-system/{other}", other) for other in others],
             "diagnostics": [],
+            "mirrors": {},
             "affected names": {"names": []},
             "differences": {"compared": 1, "services": [], "more": 0, "notCompared": []},
             **pages,

@@ -111,8 +111,6 @@ class IstioCluster(Cluster):
         self.releases, self.restarts, self._templates = {}, [], {}
         self.address = self.public_address = "203.0.113.1"  # of peerd's gateway
         self.internal_annotation, self._annotations = "networking.gke.io/load-balancer-type", {}
-        self.follows_renewals = True
-        self.knows_takeover_rules = True
         self.problems, self.reads_mirrors = [], True
         self.registered, self._versions = {}, {}  # istiod's cluster ids, and the Secrets that it has seen
         self.dropped = set()  # the peers that istiod has lost at some time
@@ -359,8 +357,6 @@ class Meshes:
             network=values["network"],
             mode=RunMode.ADDON,
             ca_address="istiod:15012",
-            follows_renewals=cluster.follows_renewals,
-            knows_takeover_rules=cluster.knows_takeover_rules,
             certificates=Certificates((Certificate(cluster.issuer),), tuple(roots), text, root=own),
             gateway=GatewayPart(
                 cluster.namespace, "istio-eastwest", (Entrance("IPAddress", cluster.address, 15008, 15012),)

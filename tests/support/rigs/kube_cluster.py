@@ -60,7 +60,7 @@ class Replica(ForkedCluster):
         old = ("env", f"--chdir={code}", f"PYTHONPATH={code}", f"POD_NAME={name}", *SERVE)
         super().__init__(name, root, root, old if code else ())
         # These clusters have no gateway, so probes would take all calls away from peers.
-        self.environment = {"POD_NAME": name, "PEERD_STEERING": "off"}
+        self.environment = {"POD_NAME": name, "PEERD_PROBE_FAILOVER": "off"}
         self._cluster = cluster
 
     def arguments(self) -> list[str]:

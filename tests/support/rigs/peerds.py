@@ -99,7 +99,7 @@ class Cluster:
             http_addr="127.0.0.1:0",
             jwks_file=str(self.root / "tokens" / "jwks.json"),
             token_issuer=local_tokens.ISSUER,
-            steering=False,  # no gateway runs here
+            probe_failover=False,  # no gateway runs here
         )
         return msgspec.structs.replace(config, **self.settings)
 

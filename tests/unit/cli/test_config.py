@@ -35,8 +35,7 @@ def test_flag_wins_over_environment_file_and_default(base, tmp_path):
     ("text", "field", "value"),
     [
         ("peering: off", "peering", False),
-        ("probe-failover: off", "follows_probes", False),
-        ("steering: off", "follows_probes", False),
+        ("probe-failover: off", "probe_failover", False),
         ("peering: 'on'", "peering", True),
         ("token-audiences: [a, b]", "token_audiences", ("a", "b")),
         ("token-audiences: a, b", "token_audiences", ("a", "b")),
@@ -165,3 +164,8 @@ def test_help_imports_no_server():
     *output, modules = result.stdout.splitlines()
     assert set(modules.split()) == {"peerd.cli", "peerd.cli.main", "peerd.cli.lazy_group"}
     assert re.search(r"serve +Run the control plane of one cluster\.", "\n".join(output))
+
+
+def test_the_variable_of_the_removed_setting_steering_is_not_ignored():
+    with pytest.raises(ConfigError, match="rename it to PEERD_PROBE_FAILOVER"):
+        resolve({"source": "dir:.", "state_dir": "state"}, {"PEERD_STEERING": "off"}, None)

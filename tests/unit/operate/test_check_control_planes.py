@@ -6,20 +6,19 @@ import pytest
 from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.model.diagnostic import Level
 from peerd.model.mirror_secret import MirrorsView, MirrorView
-from peerd.operate.check import certificates, control_planes
+from peerd.operate.check import control_planes
 from tests.support.builders.checked_facts import (
-    checked,
     cluster,
     mesh,
     metadata,
     one,
     overview,
-    peer_row,
     problems,
     replica,
 )
 
 REFUSED = {
+    "code": "PermissionMissing",
     "object": "Namespace/istio-system",
     "field": "rules (update leases.coordination.k8s.io)",
     "message": "the API server does not allow peerd to update leases.coordination.k8s.io",
@@ -120,22 +119,6 @@ def test_leftovers_are_warnings_with_the_command_that_deletes_them():
     assert problem.reason == "there is no Gateway istio-system/west"
 
 
-@pytest.mark.parametrize(
-    ("check", "fields", "code"),
-    [
-        ("rights", {}, "PermissionMissing"),
-        ("snapshot", {"field": "(snapshot of imports)"}, "SnapshotNotSaved"),
-        ("ca", {"field": "(certificate)"}, "CaDoesNotSign"),
-        ("versions", {"field": "dry_run", "fix": "--assume-ztunnel-features=dry_run"}, "ZtunnelLacksFeature"),
-        ("trust", {"field": "f", "message": "west gets no calls: calls work from noon"}, "TrustIsRenewing"),
-        ("problems", {"field": "f"}, "Unlisted"),
-    ],
-)
-def test_a_problem_of_an_older_peerd_is_shown_once_by_its_check(check, fields, code):
-    _, problem = one(checked(check, REFUSED | fields))
-    assert (problem.code, problem.fix) == (code, (REFUSED | fields)["fix"])
-
-
 def test_in_addon_an_idle_istiod_without_flags_is_a_warning_also_during_a_rollout():
     right = istiod(AMBIENT_ENABLE_MULTI_NETWORK="true", AMBIENT_ENABLE_MULTI_NETWORK_INGRESS="true")
     right["status"]["replicas"] = 2
@@ -150,7 +133,7 @@ def test_a_mirror_that_no_istiod_reads_is_reported_on_its_link():
     read = MirrorView("north", ("istio-system/north",), {"north": 1}, taken=True)
     unread = MirrorView("west", ("istio-system/west",), {"west": 0})
     page = msgspec.to_builtins(MirrorsView("peerd-mirrors", istiods=1, mirrors=(read, unread)))
-    here = cluster("east", replicas=(replica("east"), replica("east", mirrors=page)))
+    here = cluster("east", replicas=(replica("east", mirrors=None), replica("east", mirrors=page)))
     (finding,) = lines(control_planes.mirrors, here)[0].findings
     assert (finding.code, finding.object) == ("MirrorNotRead", "Gateway/istio-system/west")
 
@@ -164,28 +147,6 @@ def test_a_mirrors_secret_of_a_former_revision_or_mode_is_reported(kept, left):
     read = tuple(f"istio-system/{name}" for name in ("peerd-mirrors", "peerd-mirrors-b", "remote"))
     (line,) = lines(control_planes.mirrors, msgspec.structs.replace(here, remote_secrets=read))
     assert [finding.object for finding in line.findings] == [f"Secret/istio-system/{name}" for name in left]
-
-
-@pytest.mark.provokes("PinCannotFollow")
-def test_a_pinned_link_to_an_older_peerd_is_reported_before_a_renewal():
-    peers = {
-        "old": (["ab"], False),
-        "new": (["ab"], True),
-        "unheard": (["ab"], None),
-        "unpinned": ([], False),
-    }
-    rows = [
-        peer_row(name, name, pinnedIssuers=pins, followsRenewals=new) for name, (pins, new) in peers.items()
-    ]
-    (line,) = certificates.certs(mesh(cluster("east", replicas=(replica("east", peers=rows),))))
-    assert [finding.object for finding in line.findings if finding.code] == [f"Gateway/{rows[0]['gateway']}"]
-
-
-def test_the_mirrors_secret_is_no_leftover():
-    page = overview("east", writer={"here": True, "leftoverSecrets": ["peerd-mirrors", "remote"]})
-    here = cluster("east", replicas=(replica("east", overview=page),))
-    (finding,) = lines(control_planes.stale, here)[0].findings
-    assert finding.object == "Secret/istio-system/remote"
 
 
 @pytest.mark.parametrize(("tag", "is_affected"), [("1.30.3", True), ("latest", True), ("1.31.0", False)])

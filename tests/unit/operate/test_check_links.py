@@ -89,19 +89,24 @@ def test_without_peerds_pages_the_conditions_count():
 
 
 @pytest.mark.parametrize(
-    ("step", "reason", "part_of_fix"),
+    ("step", "reason", "cause", "part_of_fix"),
     [
-        ("name", "cannot be resolved", "peerd multicluster link --from east --to west"),
-        ("tcp", "Connection refused", "kubectl --context west describe service istio-eastwest"),
-        ("tls", "its certificate is refused", "peerd certs verify"),
-        ("identity", "expected spiffe://…", "peerd multicluster link --from east --to west"),
-        ("answer", "it refuses our certificate (unknown ca)", "trust the root of this cluster"),
+        ("name", "cannot be resolved", "other", "peerd multicluster link --from east --to west"),
+        ("tcp", "Connection refused", "refused", "kubectl --context west describe service istio-eastwest"),
+        ("tls", "its certificate is refused", "bad-certificate", "peerd certs verify"),
+        ("identity", "expected spiffe://…", "other", "peerd multicluster link --from east --to west"),
+        (
+            "answer",
+            "it refuses our certificate (unknown ca)",
+            "our-root-unknown",
+            "trust the root of this cluster",
+        ),
     ],
 )
 @pytest.mark.provokes("AllDialsFail")
-def test_each_step_of_a_dial_has_its_fix(step, reason, part_of_fix):
+def test_each_step_of_a_dial_has_its_fix(step, reason, cause, part_of_fix):
     peerd = replica("east", "west")
-    peerd.probes["istio-system/west"] = probe([dial("203.0.113.7:15012", step, reason)])
+    peerd.probes["istio-system/west"] = probe([dial("203.0.113.7:15012", step, reason, cause=cause)])
     east, west = cluster("east", "west", replicas=(peerd,)), cluster("west", "east")
     _, problem = one(lines(links.control, east, west))
     assert problem.level is Level.ERROR

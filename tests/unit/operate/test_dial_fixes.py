@@ -10,7 +10,6 @@ import msgspec
 import pytest
 
 from peerd.model.mode import RunMode
-from peerd.model.older_versions import dial_cause
 from peerd.operate.check import links
 from peerd.transport import dial as dialling
 from peerd.transport.http2 import Http2Server
@@ -68,7 +67,6 @@ async def failed(server, address=CONTROL):
         with pytest.raises(dialling.DialError) as caught:
             await dialling.dial("127.0.0.1", port, ROOT.leaf(), lambda _certificate: "")
     error = caught.value
-    assert (dial_cause(error.step, str(error)) or "other") == error.cause, "an older peerd gets the same fix"
     return dial(address, error.step, str(error), cause=error.cause)
 
 

@@ -220,8 +220,7 @@ def test_a_cluster_gets_the_newest_gateway_api_that_it_accepts(install, kubernet
     ("tag", "fields", "code"),
     [
         ("0.4.0", "", 1),
-        ("0.5.0", "", 1),
-        ("0.6.0", "", 0),
+        ("0.11.0", "", 1),
         ("99.0.0", "", 0),
     ],
 )

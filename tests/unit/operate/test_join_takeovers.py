@@ -1,14 +1,17 @@
 """`join` adds istiod's rules for takeovers only where they export nothing, and `leave` removes them."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 import yaml
 
 from peerd.derive.names.takeover_rules import TAKEOVER_RULES
+from peerd.operate.control_plane import PageError
 from peerd.operate.join.scope_rules import missing_rules, rules_in, with_rules, without_rules
 from tests.support.fakes.running_istio import Meshes, tree_of
 from tests.support.rigs.addon import PROFILE
 from tests.support.rigs.newcomer import printed_values
-from tests.unit.operate.joining import LEAVE, apart, refusal, steps, succeed, with_secrets
+from tests.unit.operate.joining import LEAVE, apart, succeed, with_secrets
 
 JOIN = "join --contexts east,west --image peerd:1 --set-istiod-flags"
 AGAIN = "join --contexts east,west --set-istiod-flags"
@@ -47,15 +50,14 @@ def test_without_the_flag_only_a_cluster_that_uses_takeovers_hears_of_the_rules(
     assert (mesh(east), mesh(west)) == (with_rules(before), before)
 
 
-def test_neither_an_upgrade_nor_a_run_next_to_an_older_peerd_adds_the_rules(meshes):
+def test_a_run_next_to_a_peerd_that_does_not_answer_adds_no_rules(meshes, monkeypatch):
     east, _ = apart(meshes)
     original = east.get("ConfigMap", "istio")
     succeed(meshes, JOIN)
     east.api.put(east.get("ConfigMap", "istio") | {"data": original["data"]})
-    east.knows_takeover_rules = False
-    succeed(meshes, AGAIN)
-    east.knows_takeover_rules = True
-    succeed(meshes, f"{AGAIN} --image peerd:2")
+    with monkeypatch.context() as patches:
+        patches.setattr("peerd.operate.join.takeovers.read_overview", AsyncMock(side_effect=PageError))
+        succeed(meshes, AGAIN)
     assert mesh(east) == original["data"]["mesh"]
     succeed(meshes, AGAIN)
     assert mesh(east) != original["data"]["mesh"]
@@ -151,35 +153,3 @@ def test_join_prints_the_repair_where_the_rules_have_replaced_istios_own(meshes)
     upgrade_istio(east, yaml.safe_dump(values))
     upgrade_istio(east, printed_rules(succeed(meshes, JOIN)))
     assert rules_in(mesh(east)) == (*TAKEOVER_RULES, *rules_in(PROFILE))
-
-
-@pytest.mark.parametrize("image", ["peerd:0.6.0", "peerd:0.6.0 --set-istiod-flags", "peerd:old --downgrade"])
-def test_a_downgrade_first_removes_the_rules_also_in_helms_format(meshes, image):
-    east, west = apart(meshes)
-    take_over(east)
-    before = rules_in(mesh(east))
-    upgrade_istio(east, printed_rules(succeed(meshes, JOIN)))
-    line = f"join --contexts east,west --image {image}"
-    output = succeed(meshes, line)
-    assert steps(output)[0] == "Remove the rules"
-    succeed(meshes, line)
-    assert rules_in(mesh(east)) == rules_in(mesh(west)) == before
-    upgrade_istio(east, printed_rules(output))
-    assert rules_in(mesh(east)) == before
-
-
-def test_a_downgrade_stops_until_git_has_removed_the_rules(meshes):
-    east, _ = apart(meshes)
-    take_over(east)
-    upgrade_istio(east, printed_rules(succeed(meshes, JOIN)), labels={"argocd.argoproj.io/instance": "istio"})
-    line = "join --context east --image peerd:0.6.0"
-    assert "for an export" in refusal(meshes, f"{line} --generate")
-    upgrade_istio(east, printed_rules(refusal(meshes, line)))
-    succeed(meshes, line)
-
-
-def test_a_first_run_with_an_older_image_adds_no_rules(meshes):
-    east, _ = apart(meshes)
-    take_over(east)
-    succeed(meshes, f"{JOIN} --image peerd:0.6.0")
-    assert "takeover" not in mesh(east)

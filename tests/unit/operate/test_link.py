@@ -1,7 +1,10 @@
 """The pure parts of `peerd multicluster link`."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from peerd.kube.client import KubeClient
 from peerd.model.federation import GatewayNamespaces
 from peerd.model.mode import RunMode
 from peerd.operate.card import CertificatesCard
@@ -12,6 +15,9 @@ from peerd.operate.manifests import remote_gateway
 from peerd.operate.overview import Certificate, Certificates
 from peerd.publish.link_manifests import link_name
 from tests.support.builders.cards import ISSUER, ROOT, card, gateway, overview
+from tests.support.fakes.fake_objects import FakeObjects
+
+EMPTY = SimpleNamespace(client=KubeClient(FakeObjects()))
 
 
 def side(**changed):
@@ -81,8 +87,11 @@ def test_link_says_only_what_differs_here():
 async def test_link_corrects_what_others_wrote(key, written, right):
     tree = {"metadata": {"namespace": "istio-eastwest", "name": "west", "annotations": {key: written}}}
     tree["spec"] = {"listeners": [{"name": "mesh", "protocol": "HBONE", "port": 31008}]}
-    planned = await plan(Side(None, overview(), (Link(tree, "west"),)), card(), Wanted())
-    assert planned.gateway["metadata"]["annotations"] == {key: right}
+    planned = await plan(Side(EMPTY, overview(), (Link(tree, "west"),)), card(), Wanted())
+    assert planned.gateway["metadata"]["annotations"] == {
+        key: right,
+        "peering.peerd.io/issuer-sha256": ISSUER,
+    }
     assert planned.gateway["spec"]["listeners"][0].items() >= {"name": "mesh", "port": 15008}.items()
 
 
@@ -141,7 +150,7 @@ async def test_standalone_clusters_whose_trust_domains_are_their_names_need_no_f
         certificates = Certificates((Certificate(ISSUER),), (Certificate(ROOT, own),))
         known = overview(name, mode=mode, trust_domain=own, certificates=certificates, trusted_domains=())
         tree = {"metadata": {"namespace": "istio-system", "name": "link"}, "spec": {}}
-        return Side(None, known, (Link(tree, "west"),))
+        return Side(EMPTY, known, (Link(tree, "west"),))
 
     planning = plan(member("east", "east"), card(trust_domain=domain), Wanted(), member("west", domain))
     if is_added:

@@ -53,7 +53,7 @@ def test_what_is_trusted_already_is_not_added(consent):
 
 def test_roots_in_the_mesh_configuration_still_link_and_add_no_placeholder():
     roots = Certificate(ROOT, "cluster.local"), Certificate(ROOT, "West_1.local")
-    assert plan_trust(side(certificates=Certificates((), roots), trusted_domains=None), WEST, Consent()) == ()
+    assert plan_trust(side(certificates=Certificates((), roots)), WEST, Consent()) == ()
 
 
 @pytest.mark.parametrize("domain", ["partner.org", "cluster.local"])
@@ -74,7 +74,6 @@ def test_a_card_cannot_pass_another_root_for_the_approved_one():
 @pytest.mark.parametrize(
     ("here", "other", "words"),
     [
-        (side(trusted_domains=None), partner(), "too old to list trust domains"),
         (side(), partner(domain="a/b"), "is not a trust domain"),
         (side(), msgspec.structs.replace(partner(), pem=partner().pem[:99]), "rootsPem: .*cut short"),
     ],

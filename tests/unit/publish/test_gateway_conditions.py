@@ -9,8 +9,8 @@ from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ListedDomain, Trust
 from peerd.model.kube.gateway import Gateway, GatewayAddressField, GatewayClass, GatewayClassSpec, GatewaySpec
 from peerd.model.kube.meta import ObjectMeta
-from peerd.model.older_versions import renewal_takes_hours
 from peerd.model.trust_domains import Party, find_refusal
+from peerd.model.wording import renewal_takes_hours
 from peerd.operate.links import problem_of
 from peerd.peering.core.session import PeerState
 from peerd.publish import gateway_conditions as gw
