@@ -49,11 +49,11 @@ from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
 from peerd.peering.exports import ExportAnnouncer
 from peerd.peering.link import LinkParts
-from peerd.peering.linked_clusters import LinkedClusters
 from peerd.peering.peers import PeerTable
 from peerd.peering.persistence import ImportJournal
 from peerd.peering.removed_peers import RemovedPeers
 from peerd.peering.renewals.exchange import SUCCESSION_METHOD, Exchange
+from peerd.peering.renewals.linked_clusters import LinkedClusters
 from peerd.peering.server import PeerService
 from peerd.peering.targets import resolve_host
 from peerd.publish.import_snapshots import ImportSnapshots
@@ -237,7 +237,7 @@ class Federation:
             trust_domains,
             answered=self._importer.has_heartbeat,
             listed=listed,
-            linked=self._linked,
+            linked=None if self._linked is None else self._linked.admit,
         )
         service = PeerService(
             authorizer=authorizer,

@@ -14,8 +14,8 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import RemotePeer
 from peerd.model.problems.renewal import SuccessionProblem
 from peerd.observe.problems import Problems
-from peerd.peering.linked_clusters import LinkedClusters
 from peerd.peering.renewals.exchange import Exchange
+from peerd.peering.renewals.linked_clusters import LinkedClusters
 from peerd.peering.renewals.own_proof import OwnProof
 from peerd.peering.renewals.pins import Pins
 from peerd.peering.renewals.stores import InObject, OnDisk, Store

@@ -11,10 +11,10 @@ from peerd.model.keys import IMPORTERS, LINKED_FROM
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
 from peerd.operate import linked_from
+from peerd.operate.check.facts import container_argument, containers
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install.running_istio import argument
 from peerd.operate.links import Side, read_side
 from peerd.operate.one_way import connected_clusters
 from peerd.operate.trees import annotation
@@ -74,6 +74,7 @@ async def _linked_automatically(side: Side) -> set[str]:
     return {
         entry.cluster
         for tree in await side.cluster.client.list(DEPLOYMENT, namespace, labels=labels)
-        if argument(tree, "--linking") == "automatic"
-        for entry in allow_list(split_list(argument(tree, "--linking-allow") or "*"), "")
+        for peerd in containers(tree)
+        if container_argument(peerd, "--linking") == "automatic"
+        for entry in allow_list(split_list(container_argument(peerd, "--linking-allow") or "*"), "")
     }

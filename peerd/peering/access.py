@@ -10,8 +10,10 @@ from peerd.model.keys import IMPORTERS, LINKED_FROM
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.messages import Hello, PeerProtocolError, incompatible, parse_hello
 from peerd.peering.core.validation import expected_identity
-from peerd.peering.linked_clusters import LinkedClusters
 from peerd.transport.base import PeerCertificate, StatusCode, Stream, StreamClosed
+
+IsLinked = Callable[[KnownCluster, str, SpiffeId, str], bool]
+"""Gets a control plane's cluster, network and identity, and our trust domain (`LinkedClusters.admit`)."""
 
 
 def is_barred(closed: StreamClosed) -> bool:
@@ -40,7 +42,7 @@ class PeerAuthorizer:
         *,
         answered: Callable[[ObjectKey], bool] = lambda _gateway: False,
         listed: Callable[[], Iterable[str]] = tuple,
-        linked: LinkedClusters | None = None,
+        linked: IsLinked | None = None,
     ) -> None:
         self._linked = linked
         self._listed = listed
@@ -103,7 +105,7 @@ class PeerAuthorizer:
 
     def _check_linked(self, peer: KnownCluster, hello: Hello, certificate: PeerCertificate) -> None:
         identity, own_domain = parse_spiffe_id(certificate.uris[0]), self._own().trust_domain
-        if self._linked is not None and not self._linked.admit(peer, hello.network, identity, own_domain):
+        if self._linked is not None and not self._linked(peer, hello.network, identity, own_domain):
             # The peer moves its calls away only if the message names `importers` (`is_barred`).
             raise StreamClosed(
                 StatusCode.PERMISSION_DENIED,

@@ -54,7 +54,7 @@ class _Choice(Record, frozen=True):
 class Audiences:
     """`importers` has a record under `ONLY` while the operator lists the clusters that may import.
 
-    Without a list, only linked clusters may (peering/linked_clusters.py). That changes nothing in derivation.
+    Without a list, only linked clusters may (linked_clusters.py). That changes nothing in derivation.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:

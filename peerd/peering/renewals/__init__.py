@@ -1,1 +1,1 @@
-"""Lets pins follow a renewed CA (docs/platform/certificates.md)."""
+"""Knows the CAs of other clusters, and follows their renewals (docs/platform/certificates.md)."""

@@ -16,7 +16,7 @@ from peerd.model.resource import DELTA_METHOD
 from peerd.peering.access import PeerAuthorizer
 from peerd.peering.core.messages import Hello
 from peerd.peering.core.validation import check_certificate, expected_identity
-from peerd.peering.linked_clusters import LinkedClusters
+from peerd.peering.renewals.linked_clusters import LinkedClusters
 from peerd.peering.renewals.pins import Pins
 from peerd.transport.base import (
     Allowance,
