@@ -3,14 +3,18 @@
 import json
 import re
 
+import msgspec
 import pytest
 
 from peerd.cli.config import resolve
+from peerd.gateway.manifests import workloads
 from peerd.model.config import SETTINGS
 from peerd.model.forms import ConfigError
+from peerd.model.kube.gateway import Gateway
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.helm import CHARTS, HelmError, template
 from tests.support.helm.made import by_name
+from tests.support.rigs.gateway_objects import INSTALLATION
 
 NAMES = json.loads((CHARTS / "peerd/values.schema.json").read_text())["properties"]["settings"]["properties"]
 VALUES = (
@@ -103,3 +107,16 @@ def test_what_a_platform_adds_reaches_all_objects_and_pods():
     (container,) = pods[0]["spec"]["containers"]
     assert proxy in container["env"]
     assert f"--gateway-image=peerd@{digest}" in container["args"]
+
+
+def test_common_labels_reach_the_links_and_the_gateways_pods():
+    values = {
+        "commonLabels": {"team": "mesh"},
+        "eastwest": {"create": True, "cluster": "east", "network": "east-net"},
+        "remote": {"create": True, "items": [{"cluster": "west", "network": "net", "address": "192.0.2.1"}]},
+    }
+    rendered = template("peering", values, namespace=SYSTEM)
+    gateway = msgspec.convert(by_name(rendered)["Gateway", "istio-eastwest"], Gateway)
+    objects = [*rendered, *workloads(gateway, {}, INSTALLATION).values()]
+    (pod,) = (each["spec"]["template"] for each in objects if "template" in each.get("spec", ()))
+    assert [each["metadata"]["labels"]["team"] for each in (*objects, pod)] == ["mesh"] * 7

@@ -47,3 +47,6 @@ proxyConfig:
   # Istio's root namespace. By default it is that of the release.
   namespace: ""
   environmentVariables: {} # ISTIO_META_NETWORK: east-net
+
+# Labels of all objects of this chart, and of the gateway's objects and Pods. They cannot replace the chart's own.
+commonLabels: {}

@@ -46,12 +46,18 @@ metadata:
     {{- end }}
 spec:
   gatewayClassName: istio-eastwest
-  {{- if $parameters }}
+  {{- if or $parameters $.Values.commonLabels }}
   infrastructure:
+    {{- with $.Values.commonLabels }}
+    labels:
+      {{- toYaml . | nindent 6 }}
+    {{- end }}
+    {{- if $parameters }}
     parametersRef:
       group: ""
       kind: ConfigMap
       name: {{ .name }}-parameters
+    {{- end }}
   {{- end }}
   listeners:
     - name: cross-network
