@@ -250,7 +250,7 @@ def was_dialled(link: Gateway) -> bool:
 def untrusted_status(gateway: Gateway, problem: Diagnostic, *, with_istiod: bool) -> dict[str, Any]:
     """Return the status of a Gateway that peerd ignores because of its namespace or network.
 
-    Beside istiod, peerd does not write a link's `Accepted`, so `PeerConnected` shows the reason (D33).
+    In mode addon, peerd does not write a link's `Accepted`, so `PeerConnected` shows the reason (D33).
     """
     text = problem.status_text
     if with_istiod and gateway.spec.gateway_class_name == REMOTE_CLASS:

@@ -4,7 +4,6 @@ import re
 import subprocess
 import sys
 
-import pytest
 import yaml
 
 from peerd.model.generated import IstiodFlags
@@ -15,7 +14,6 @@ from tests.support.rigs.documented import ROOT, anchors
 
 COMPATIBILITY = ROOT / "docs/start/compatibility.md"
 FEATURES = ROOT / "docs/reference/features.md"
-FROZEN = ROOT / "docs/optional/split-routes.md"
 
 
 def test_generated_pages_are_up_to_date():
@@ -64,11 +62,10 @@ def cells_and_tests(path):
     return cells, {number: (file, name) for number, file, name in links}
 
 
-@pytest.mark.parametrize("path", [FEATURES, FROZEN], ids=lambda path: path.name)
-def test_each_cell_of_the_table_of_features_names_a_test_or_says_that_it_has_none(path):
-    cells, tests = cells_and_tests(path)
+def test_each_cell_of_the_table_of_features_names_a_test_or_says_that_it_has_none():
+    cells, tests = cells_and_tests(FEATURES)
     for file, name in tests.values():
-        assert f"def {name}(" in (path.parent / file).read_text("utf-8"), f"{file} lacks {name}"
+        assert f"def {name}(" in (FEATURES.parent / file).read_text("utf-8"), f"{file} lacks {name}"
     assert cells
     for cell in cells:
         assert cell == "–" or cell.endswith(("(untested)", *(f"][{number}]" for number in tests)))

@@ -40,11 +40,12 @@ def test_the_concepts_explain_the_allowed_words():
     assert set(re.findall(r"\*\*(.+?)\*\*", page)) == EXPLAINED
 
 
-def test_the_guides_leave_the_removed_modes_to_their_own_page():
-    """Only a change of the mode leads through them."""
-    guides = (page for part in ("platform", "optional") for page in ROOT.glob(f"docs/{part}/*.md"))
-    naming = {page.name for page in guides if own_words(page.read_text("utf-8")) & REMOVED}
-    assert naming == {"split-routes.md", "migration.md"}
+def test_only_the_upgrade_names_the_removed_modes():
+    pages = (
+        page for part in ("platform", "optional", "reference") for page in ROOT.glob(f"docs/{part}/*.md")
+    )
+    naming = {page.name for page in pages if own_words(page.read_text("utf-8")) & REMOVED}
+    assert naming <= {"upgrade.md", "migration.md"}
 
 
 @pytest.mark.parametrize(

@@ -65,7 +65,7 @@ class Preferences:
         return DISTRIBUTION.read(self._names.protections.metadata_of(ctx, own), namespace)
 
     def _default(self, ctx: Context, own: ServiceInfo) -> str:
-        """Return PreferNetwork for a takeover by solo.io labels alone, as in the other modes (D26)."""
+        """Return PreferNetwork for a takeover by solo.io labels alone, as in mode standalone (D26)."""
         scoped = ctx.get(self._names.scoped, str(own.object))
         return "PreferNetwork" if scoped and scoped.reach.takeover and not scoped.is_selected else ""
 

@@ -66,7 +66,7 @@ class _Ours(NamedTuple):
 
 
 class Urgencies:
-    """The judge of `WaitingImports`. *assignments* is empty in other modes than addon."""
+    """The judge of `WaitingImports`. *assignments* is empty in mode standalone."""
 
     def __init__(
         self,

@@ -100,7 +100,7 @@ class ServedNames:
         return (link, service) in self._imports if link else self.is_exported(service)
 
     def weights(self, key: str, caller: Locality | None) -> dict[str, int]:
-        """Return the weight of each cluster for a caller of a name; empty in other modes than addon."""
+        """Return the weight of each cluster for a caller of a name; empty in mode standalone."""
         if (assignment := self._assignments.get(key)) is None:
             return {}
         if caller is None or assignment.name.has_waypoint:

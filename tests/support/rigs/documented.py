@@ -202,8 +202,8 @@ def cluster_role(name):
 
 
 def http_failover(kind):
-    """Return the text of the manual's DestinationRule or VirtualService for fail-over on HTTP errors."""
-    shown = (*blocks("docs/apps/http-failover.md"), *blocks("docs/optional/split-routes.md"))
+    """Return the text of the manual's object of this *kind* for fail-over on HTTP errors."""
+    shown = blocks("docs/apps/http-failover.md")
     return next(text for _, text in shown if f"\nkind: {kind}\n" in text)
 
 

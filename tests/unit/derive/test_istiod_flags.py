@@ -17,6 +17,7 @@ def test_every_true_of_go_is_accepted(word):
     assert read(deployment({"name": MULTI_NETWORK, "value": word})).safe
 
 
+@pytest.mark.provokes("IstiodFlagsWrong")
 @pytest.mark.parametrize(
     ("env", "named"),
     [
@@ -34,7 +35,8 @@ def test_any_other_value_is_reported(env, named):
     assert not flags.safe
     assert named in flags.problem
     assert flags.flag == named
-    assert flags.where == "Deployment/istio-system/istiod"
+    (problem,) = check_flags(flags).values()
+    assert (problem.code, problem.object) == ("IstiodFlagsWrong", "Deployment/istio-system/istiod")
 
 
 def test_a_value_from_a_config_map_is_unknown():

@@ -338,6 +338,13 @@ def test_a_pod_with_a_sidecar_keeps_the_shares_rounded(old):
     assert "WeightsAreRounded" in mesh.east.codes(SERVICE)
 
 
+@pytest.mark.provokes("WeightsTooCoarse")
+def test_many_local_pods_keep_a_share_despite_the_weight_0_and_the_service_says_so():
+    """They cannot leave their Service, and a peer's weight has a limit."""
+    mesh = weighted(count=200, annotations=notes(weights="east=0,west=100"))
+    assert (mesh.percent(), mesh.east.codes(SERVICE)) == ({"east": 4, "west": 96}, ["WeightsTooCoarse"])
+
+
 def test_a_global_name_gets_its_small_share_although_the_service_prefers_close_pods():
     mesh = weighted(labels=GLOBAL, annotations=FIVE | {DISTRIBUTION: "PreferClose"})
     assert mesh.percent(HOST)["west"] == 5
