@@ -49,7 +49,7 @@ def test_expose_runs_a_second_gateway_and_its_status_tells_of_a_refusal(team):
         return conditions(north.get(GATEWAYS, GATEWAY, EXPOSED))["Accepted"]
 
     try:
-        team.run(f"peerd multicluster expose --context north --namespace {EXPOSED}")
+        team.run(f"peerd multicluster expose --context north --namespace {EXPOSED} --yes")
         north.settle(north.get("deployment", GATEWAY, EXPOSED))
         patch = json.dumps({"spec": {"infrastructure": {"labels": {"app": "istiod"}}}})
         north.kubectl("patch", GATEWAYS, GATEWAY, "--type=merge", f"--patch={patch}", namespace=EXPOSED)
