@@ -48,7 +48,7 @@ class OwnSuccession(Record, frozen=True):
     key: bytes = b""
     proof: bytes = b""
     is_renewed: bool = False
-    lineage: str = ""  # of the cluster that made the key; older releases stored none
+    lineage: str = ""  # of the cluster that made the key; a stored key may have none
     inherited: tuple[str, ...] = ()  # the CAs of the cluster from whose backup this one was restored
 
 
@@ -95,7 +95,7 @@ class Proof:
             term = self.terms[ca]
             try:
                 leaf, own = map(x509.load_der_x509_certificate, (term.certificate, term.ca))
-                # The terms of older releases have no chain.
+                # Stored terms may have no chain.
                 chain = (term.chain or self.terms[self.current].chain)[:_LONGEST_CHAIN]
                 path = _below_root((own, *([*map(x509.load_der_x509_certificate, chain)] or ours)), roots)
                 serials = {each.serial_number for each in (leaf, *path)}

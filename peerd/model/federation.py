@@ -126,8 +126,7 @@ class FederatedService(Record, frozen=True):
     no_global_names: bool = False
     names_unasked: bool = False  # only a rule of the mesh shares it, such as `istio.io/global`
     suspect: bool = False  # the exporter's gateway has failed to reach it lately, so it is worth a probe
-    endpoints_digest: int = 0  # when it changes, Envoys replace all connections. Release 0.7 knows only this
-    renewed_parts: int = 0  # with each step, they replace one part (connection_renewals.py)
+    renewed_parts: int = 0  # each step replaces a part of Envoys' connections (connection_renewals.py)
     no_spreading: bool = False  # its owner has set `spread-requests=false`
     groups: PodGroups = NO_GROUPS  # among which the exporter's gateway can choose
     pods_unready: bool = False  # it has Pods, but none that is ready and that peers can call

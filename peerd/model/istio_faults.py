@@ -5,9 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from peerd.model.keys import INGRESS_USE_WAYPOINT
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
-from peerd.model.versions import Version as Version  # noqa: PLC0414
-from peerd.model.versions import dotted as dotted  # noqa: PLC0414
-from peerd.model.versions import numbers, tag_of
+from peerd.model.versions import Version, numbers, tag_of
 
 SUPPORTED = (1, 30)
 RELEASES_PAGE = "docs/platform/istio-releases.md"

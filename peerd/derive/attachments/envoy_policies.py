@@ -221,7 +221,7 @@ def _of_authorization(_ctx: Context, key: str, policy: AuthorizationPolicy) -> E
         "AuthorizationPolicy",
         key,
         meaning.places if spec.references else (Place(PODS, namespace),),
-        # Each hash is there twice, as in the digests of earlier releases.
+        # Each hash is there twice, because peers compare this digest with their own.
         frozenset(pack(Digest(each.meant, each.meant)) for each in map(unpack, meaning.rules)),
         frozenset(pack(Digest(each.written, each.written)) for each in map(unpack, meaning.rules)),
         allows=conditions.action_of(policy) == conditions.ALLOW,

@@ -250,8 +250,8 @@ def _identities_and_localities(
 ) -> Iterator[tuple[str, Locality]]:
     """Yield an identity and a locality for each placeholder Pod, so that each of both has a Pod.
 
-    Only the *listed* localities need one. Release 0.5 had a Pod for each unit of weight, with the identities
-    in turn. These are some of the same Pods, so istiod keeps them through an upgrade.
+    Only the *listed* localities need one. The identities take turns by units of weight. Keep this order, so
+    that istiod keeps the same Pods through an upgrade.
     """
     start = 0
     for locality, weight in weights.items():

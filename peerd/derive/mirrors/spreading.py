@@ -320,16 +320,15 @@ def _plain_networks(peer: PeerAssignment) -> tuple[str, ...]:
 def _behind(peers: Sequence[PeerAssignment]) -> _Behind:
     """Return what a gateway leads to: one of the *peers*, or all that the local hop chooses among.
 
-    Envoys must replace all connections when requests take another way, or the hop's shares change. A peer
-    with release 0.7 asks for that with its digest.
+    Envoys must replace all connections when requests take another way, or the hop's shares change.
     """
     services = [to.facts.imported.service for to in peers]
-    digests = [0 if service.renewed_parts else service.endpoints_digest for service in services]
+    zeros = [0] * len(peers)  # any change of the hash's input would replace all connections in an upgrade
     ways = [to.envoy.passes_peer_routes for to in peers]
     shares = [to.weight and (to.route.share, to.route.part) for to in peers] if len(peers) > 1 else []
     return _Behind(
         pods=max(to.ready_pods for to in peers),
-        generation=xxh32_hexdigest(repr((digests, ways, shares)).encode()),
+        generation=xxh32_hexdigest(repr((zeros, ways, shares)).encode()),
         renewed_parts=_sum_of_counts([service.renewed_parts for service in services]),
     )
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from peerd.model.documents import write_yaml
-from peerd.model.istio_faults import dotted
+from peerd.model.versions import dotted
 from peerd.operate.install.versions import KUBERNETES
 from peerd.operate.join.chart_objects import move_into_chart
 from peerd.operate.join.site import Site

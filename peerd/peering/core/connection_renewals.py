@@ -164,5 +164,4 @@ class ConnectionRenewals:
         service, parts = self._services.get(name), self._counts.parts(name)
         if service is None or not parts:
             return name, service
-        # Importers with release 0.7 know only the digest, and renew all connections when it changes.
-        return name, replace(service, renewed_parts=parts, endpoints_digest=1)
+        return name, replace(service, renewed_parts=parts)

@@ -108,7 +108,6 @@ def service_payload(service: FederatedService) -> bytes:
             protection=None if service.protection == UNPROTECTED else msgspec.to_builtins(service.protection),
         ),
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
-        endpoints_digest=service.endpoints_digest,
         renewed_parts=service.renewed_parts,
         groups=encode_groups(service.groups),
         port_sets=[
@@ -127,7 +126,7 @@ def service_payload(service: FederatedService) -> bytes:
 def _capacity_field(
     message: pb.FederatedService, *, is_routed: bool
 ) -> RepeatedCompositeFieldContainer[pb.Capacity]:
-    """Return the field for a service's capacity. Older peers must not take routed Pods for its own."""
+    """Return the field for a service's capacity. Peers must not take routed Pods for its own."""
     return message.routed_capacity if is_routed else message.capacity
 
 
@@ -169,7 +168,6 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         suspect=summary.suspect,
         no_spreading=summary.no_spreading,
         pods_unready=summary.pods_unready,
-        endpoints_digest=message.endpoints_digest,
         renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
         groups=decode_groups(message),
         port_sets=_decode_port_sets(message, summary.ports),
@@ -263,7 +261,6 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
             _capacity_field(message, is_routed=bool(known.protection.routed_hosts)), "capacity", share
         ),
         sidecars=_decode_capacity(message.sidecars, "sidecars", share),
-        endpoints_digest=message.endpoints_digest,
         renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
         groups=decode_groups(message),
         port_sets=_decode_port_sets(message, known.ports),

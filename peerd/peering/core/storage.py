@@ -30,7 +30,7 @@ class StoredPeer(Record, frozen=True):
     resources: tuple[StoredResource, ...] = ()
     complete: bool = False
     history: GatewayHistory = GatewayHistory()
-    origin: Origin | None = None  # older versions of peerd did not store it
+    origin: Origin | None = None  # stored imports may have none
 
 
 class ImportStorage:

@@ -180,7 +180,7 @@ def test_a_renewal_replaces_all_endpoints_in_parts_and_overloads_none(host, coun
     change(mesh, "west", *pods("west", 6, ready=False), *pods("west", count, node="n"))
     scale(mesh, "north", 0)
     for parts in range(5):
-        announce(mesh, renewed_parts=parts, endpoints_digest=int(parts > 0))
+        announce(mesh, renewed_parts=parts)
         seen.append(connections(mesh, host))
         weights = of_west(mesh, host)
         assert max(weights) <= 1.4 * sum(weights) / len(weights)
@@ -201,7 +201,7 @@ def test_our_own_renewal_replaces_all_connections_to_one_peer_and_keeps_the_shar
     if kind == "spreading is off":
         mesh.east.apply([ours(annotations=notes(spread_requests="false"))])
     elif kind == "west has renewed":
-        announce(mesh, renewed_parts=4, endpoints_digest=1)
+        announce(mesh, renewed_parts=4)
     elif kind != "spread":
         change(mesh, "west", node("b", "west", "west-b"), *pods("west", 2, node="b"))
         zones = {"distribute": [{"from": "east/*", "to": {"west/west-b/*": 50, "north/*": 50}}]}
@@ -217,7 +217,7 @@ def test_our_own_renewal_replaces_all_connections_to_one_peer_and_keeps_the_shar
 def test_our_renewal_and_the_peers_never_cancel_out(host, theirs):
     mesh, seen = behind_ingress(host=host), []
     for own, parts in enumerate(theirs):
-        announce(mesh, renewed_parts=parts, endpoints_digest=int(parts > 0))
+        announce(mesh, renewed_parts=parts)
         mesh.east.apply([RenewedPartsChange(key, own) for key in pools_to_west(mesh)])
         seen.append(connections(mesh, host))
     assert not seen[0] & seen[-1]
@@ -230,14 +230,6 @@ def test_connections_outlast_a_cut_only_if_the_peer_is_the_last_path(host, north
     scale(mesh, "north", north)
     mesh.probed("west", FAILING)
     assert bool(pools_to_west(mesh)) == stay
-
-
-@both_names
-def test_the_digest_of_an_older_peer_still_replaces_its_endpoints(host):
-    mesh = behind_ingress(host=host)
-    west, north = connections(mesh, host), locality(mesh, host, "north")
-    announce(mesh, endpoints_digest=7)
-    assert (connections(mesh, host) & west, locality(mesh, host, "north")) == (set(), north)
 
 
 @pytest.mark.parametrize(

@@ -79,12 +79,11 @@ def test_many_services_take_turns_and_all_leave_a_gateway_before_it_stops():
     assert max(Counter(now for now, _ in announced).values()) <= len(announced) / 10
 
 
-def test_another_change_keeps_the_count_and_an_older_importer_sees_one_new_digest():
+def test_another_change_keeps_the_count():
     renewals = begun("a")
     list(steps(renewals, 2))
     ((_, service),) = renewals.put([("a", replace(SERVICE, suspect=True))])
     assert (service.suspect, service.renewed_parts) == (True, 2)
-    assert SERVICE.endpoints_digest != service.endpoints_digest == renewals.due(4)[0][1].endpoints_digest
 
 
 def test_a_withdrawn_service_is_not_announced_again():
@@ -95,6 +94,6 @@ def test_a_withdrawn_service_is_not_announced_again():
 @pytest.mark.parametrize(("sent", "read"), [(3, 3), (2**32 - 1, 4)])
 def test_an_importer_reads_the_count_with_and_without_the_summary(sent, read):
     known = replace(SERVICE, no_spreading=True)
-    payload = service_payload(replace(known, renewed_parts=sent, endpoints_digest=7))
-    expected = replace(known, renewed_parts=read, endpoints_digest=7)
+    payload = service_payload(replace(known, renewed_parts=sent))
+    expected = replace(known, renewed_parts=read)
     assert decode_capacity(known, split_summary(payload)[1]) == decode_federated_service(payload) == expected
