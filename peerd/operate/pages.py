@@ -39,13 +39,12 @@ class Page(Generic[T]):
 
     def decode(self, content: object) -> T:
         """Return the records in the page's JSON; raises OtherVersionError."""
-        if isinstance(content, dict) and (refusal := refusal_of_older(str(content.get("version")))):
+        says = content if isinstance(content, dict) else {}
+        if refusal := refusal_of_older(str(says.get("version"))) or refusal_of_removed(says.get("mode")):
             raise OtherVersionError(refusal)
         try:
             return msgspec.convert(content, self.form)
         except msgspec.ValidationError as error:
-            if isinstance(content, dict) and (refusal := refusal_of_removed(content.get("mode"))):
-                raise OtherVersionError(refusal) from error
             raise OtherVersionError(
                 f"the cluster's peerd is too old or too new for this command (page {self.name}: {error});"
                 " upgrade the older of the two"

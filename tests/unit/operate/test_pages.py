@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from peerd.model.diagnostic import Level
+from peerd.model.mode import LEAVE_MODE, REMOVED_MODES
 from peerd.model.printable import json_lines
 from peerd.observe import debug
 from peerd.observe.mesh import mesh_page
@@ -62,3 +63,10 @@ def test_a_page_of_another_form_is_unknown_and_ends_no_report(page):
 def test_a_release_before_the_oldest_one_is_refused_with_the_step(version):
     with pytest.raises(OtherVersionError, match=r"first bring all clusters to 0\.12\.0"):
         BASICS.decode(overview("east", version=version))
+
+
+@pytest.mark.parametrize("mode", REMOVED_MODES)
+def test_a_cluster_that_runs_in_a_removed_mode_is_refused_with_the_step(mode):
+    """`status` and `check` read this page first, and then report only the refusal."""
+    with pytest.raises(OtherVersionError, match=LEAVE_MODE):
+        BASICS.decode(overview("east", mode=mode))
