@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from fractions import Fraction
 
-from peerd.derive.routing_reports.nearest_clusters import closeness
+from peerd.derive.routing.traffic_distribution import closeness
 from peerd.explain.facts import Call, Served
 from peerd.explain.hostnames import expansions
 from peerd.model.address import (

@@ -55,14 +55,15 @@ class Backends:
         joined = names.taken_over, names.flat_endpoints, blocked
         self.table = engine.derive("backends", names.imports, self._of_import, joined=joined)
         self.pools = engine.tally("pools of backends", self.table, _pools)
-        self._present = engine.view(
+        self._present = engine.view("names with a pool", self.pools, lambda _old, _new: True)
+        self._kinds = engine.view(
             "kinds of pools", self.pools, lambda old, new: dict(old).keys() == dict(new).keys()
         )
 
     def get(self, ctx: Context, imported: Import, key: str) -> Backend | None:
         """Return the stored backend of an import for the hostname *key*."""
         named = ctx.get(self.table, (imported.origin.peer, imported.service.resource_name)) or ()
-        return next((backend for name, backend in named if name == key), None)
+        return dict(named).get(key)
 
     def of(self, ctx: Context, imported: Import, key: str, *, for_sidecars: bool = False) -> Backend:
         """Compute the backend of any import, also of one with another health, or for our sidecars."""
@@ -85,7 +86,7 @@ class Backends:
 
         Our NetworkPolicies keep no other cluster from a blocked one.
         """
-        pools = (pool for pool, _ in ctx.get(self._present, key) or ())
+        pools = (pool for pool, _ in ctx.get(self._kinds, key) or ())
         return any(pool.keeps and pool.rank not in {Rank.DOUBTFUL, Rank.FAILING} for pool in pools)
 
     def has_waypoint(self, ctx: Context, key: str) -> bool:

@@ -25,7 +25,7 @@ from peerd.derive.routing.own_pods import OwnPods
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
 from peerd.derive.routing.port_plans import PortPlan
 from peerd.derive.routing.port_shares import PortShares, routes_of_all_ports, shares_by_port
-from peerd.derive.routing.shares import NO_STEERING, Backend, Verdict, shares
+from peerd.derive.routing.shares import NO_STEERING, Backend, shares
 from peerd.derive.routing.steering_plan import SteeringPlan, plan_of
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.traffic_distribution import Preferences
@@ -167,7 +167,7 @@ class Routing(OwnPods):
         return routes or None
 
     def _pooled_route(self, ctx: Context, imported: Import, key: str, backend: Backend) -> CallShare:
-        if _simply_serves(backend):
+        if backend.simply_serves:
             return USUAL
         kind = _kind_of(backend)
         if key == imported.key and not ctx.get(self._names.shared, key):
@@ -274,13 +274,8 @@ def with_ports(name: ServicePorts, ports: Container[int]) -> ServicePorts:
     return ServicePorts(name.service, tuple(port for port in name.ports if port.service_port in ports))
 
 
-def _simply_serves(to: Backend) -> bool:
-    """Return whether `shares` gives a backend the usual route beside any others, without steering."""
-    return to.reason is Reason.SERVING and to.verdict is Verdict.OPEN and not to.rank
-
-
 def _is_unusual(named: NamedBackends) -> bool:
-    return not all(_simply_serves(to) for _, to in named)
+    return not all(to.simply_serves for _, to in named)
 
 
 def _partly_drained(named: NamedBackends) -> list[str]:
@@ -306,7 +301,7 @@ def _by_import(
     return {
         (to.link, decision.service, key): (key, route)
         for to in decision.backends
-        if to.link and ((route := decision.routes[to.link]) != USUAL or not _simply_serves(to))
+        if to.link and ((route := decision.routes[to.link]) != USUAL or not to.simply_serves)
     }
 
 

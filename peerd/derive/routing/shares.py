@@ -65,6 +65,11 @@ class Backend(NamedTuple):
     pods_on_port: int = 0  # set if the called port has another number of Pods than the main one
 
     @property
+    def simply_serves(self) -> bool:
+        """Whether it gets its usual calls beside any other clusters, unless steering says otherwise."""
+        return self.reason is Reason.SERVING and self.keeps == WHOLE and not (self.rank or self.verdict)
+
+    @property
     def priority(self) -> tuple[Rank, bool]:
         """Lower is better. A fully drained cluster comes after all that answer, or else last of all."""
         if self.keeps:
@@ -101,7 +106,7 @@ def shares(backends: Sequence[Backend], steering: Steering = NO_STEERING) -> Sha
     weighted = bool(staying) or not (is_one_pool or len(called) == 1)
     if not weighted and len(called) > 1:
         routes |= _after_drains(groups[0].members, routes)
-        parts |= _by_weight({to: to.pods for to in groups[0].members})
+        parts |= _by_weight([(to, to.pods) for to in groups[0].members])
     if not (weighted or groups[0].members[0].is_far):
         # Callers prefer our network, so the next clusters can already be endpoints without getting calls.
         staying = _first_called([to for to in waiting if to.is_far], steering)
@@ -160,10 +165,9 @@ def _by_health(backends: Sequence[Backend], steering: Steering) -> dict[str, Cal
                 reason = Reason.SERVING if to.keeps == WHOLE else Reason.DRAINED
         if not is_open(to):
             return CallShare(Reason.STANDBY if has_offer else reason, 0)
-        is_last = has_offer and priority != BEST
-        return CallShare(reason, last=is_last) if is_last or reason is not Reason.SERVING else USUAL
+        return CallShare(reason, last=has_offer and priority != BEST)
 
-    return {to.link: route(to) for to in backends}
+    return {to.link: USUAL if to.simply_serves else route(to) for to in backends}
 
 
 class _Group(NamedTuple):
@@ -204,20 +208,23 @@ def _divide(groups: Iterable[_Group], steering: Steering) -> tuple[dict[str, flo
     parts: dict[str, float] = {}
     short = set()
     for members, weights in groups:
-        sizes = {to: weights.get(to.cluster, to.pods) for to in members}
-        offered, total = 1 - sum(parts.values()), sum(sizes.values())
-        for to in members:
+        sizes = [(to, weights.get(to.cluster, to.pods)) for to in members]
+        offered, total, able = 1 - sum(parts.values()), sum(size for _, size in sizes), []
+        for to, size in sizes:
             if (ready := to.pods if weights else total) < steering.min_ready:
-                parts[to.link] = offered * sizes.pop(to) / total * ready / steering.min_ready * _kept(to)
+                parts[to.link] = offered * size / total * ready / steering.min_ready * _kept(to)
                 short.add(to.link)
+            else:
+                able.append((to, size))
         left = 1 - sum(parts.values())
-        if len(sizes) == 1 and (steering.weights or steering.failover or short):
-            (alone,) = sizes
-            parts[alone.link] = left * _kept(alone)
-            if _kept(alone) == 1:
-                return parts, short
-        elif sizes:
-            return parts | {link: left * part for link, part in _by_weight(sizes).items()}, short
+        if (
+            len(able) == 1
+            and (kept := _kept(able[0][0])) < 1
+            and (steering.weights or steering.failover or short)
+        ):
+            parts[able[0][0].link] = left * kept
+        elif able:
+            return parts | {link: left * part for link, part in _by_weight(able).items()}, short
     taken = sum(parts.values())  # no cluster is left for the rest, so all get more than they should
     return {link: part / taken for link, part in parts.items()}, short
 
@@ -237,9 +244,9 @@ def _factor(to: Backend, size: int, total: int) -> float:
     return kept * (total - size) / (total - kept * size) if size < total else kept
 
 
-def _by_weight(sizes: Mapping[Backend, int]) -> dict[str, float]:
-    total = sum(sizes.values())
-    weights = {to.link: size * _factor(to, size, total) for to, size in sizes.items()}
+def _by_weight(sizes: Sequence[tuple[Backend, int]]) -> dict[str, float]:
+    total = sum(size for _, size in sizes)
+    weights = {to.link: size if to.keeps == WHOLE else size * _factor(to, size, total) for to, size in sizes}
     whole = sum(weights.values())
     return {link: weight / whole for link, weight in weights.items()}
 

@@ -1,12 +1,14 @@
-"""Decides which endpoints a traffic distribution, such as PreferClose, prefers (`--mode=addon`).
+"""Decides which endpoints a traffic distribution, such as PreferClose, prefers.
 
-istiod gives an endpoint behind a gateway no locality, and knows neither PreferNetwork nor PreferRegion. So
-peerd compares the peers itself. All callers get the same endpoints, so the local nodes stand for them: their
-regions, and their zone if they have only one.
+`closeness` is how a ztunnel compares them. The rest is for mode addon, where istiod gives an endpoint behind
+a gateway no locality, and knows neither PreferNetwork nor PreferRegion. So peerd compares the peers itself.
+All callers get the same endpoints, so the local nodes stand for them: their regions, and their zone if they
+have only one.
 """
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Sequence
+from functools import lru_cache
 
 from msgspec.structs import replace
 
@@ -28,6 +30,7 @@ from peerd.model.keys import DISTRIBUTION
 from peerd.model.record import Record, shared
 
 _ELSEWHERE, _SAME_REGION, _SAME_ZONE, _SAME_NETWORK = range(4)
+Place = tuple[bool, Locality]  # whether it is on our network, and where
 
 
 class Preference(Record, frozen=True):
@@ -76,7 +79,7 @@ class Preferences:
         def locate(backend: Backend, to: Import) -> Backend:
             is_far, steps = Scope.NETWORK in scopes and not to.is_direct, _distance(to, preference)
             # Without an istiod, each ztunnel compares the localities itself.
-            return backend._replace(is_far=is_far, distance=steps * self._has_mirrors, place=(is_far, steps))
+            return _located(backend, steps * self._has_mirrors, (is_far, steps))
 
         return locate if scopes or preference.scopes else lambda backend, _to: backend
 
@@ -137,14 +140,46 @@ class Preferences:
         return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), localities))
 
 
+def closeness(
+    scopes: Sequence[Scope], is_same: Callable[[Scope], bool], *, ends_at_network: bool = False
+) -> tuple[bool, ...]:
+    """Return ztunnel's rank of an endpoint: which of the *scopes* it shares with the caller. More is nearer.
+
+    A scope counts only if all earlier ones are shared. Since Istio 1.31, a leading network need not be.
+    """
+    met: list[bool] = []
+    for scope in scopes:
+        earlier = met[1:] if scopes[0] is Scope.NETWORK and not ends_at_network else met
+        met.append(all(earlier) and is_same(scope))
+    return tuple(met)
+
+
+@lru_cache(maxsize=1 << 12)
+def rank_in_ztunnel(scopes: tuple[Scope, ...], caller: Locality, place: Place) -> tuple[bool, ...]:
+    """Return an endpoint's rank for a caller whose own node has no endpoint."""
+    on_our_network, at = place
+    same = {
+        Scope.NETWORK: on_our_network,
+        Scope.REGION: caller.region == at.region,
+        Scope.ZONE: caller.zone == at.zone,
+        Scope.SUBZONE: caller.subzone == at.subzone,
+    }
+    return closeness(scopes, lambda scope: same.get(scope, False))
+
+
 def matching_levels(locality: Locality, caller: Locality) -> int:
     """Return how many of network, region and zone an endpoint on our network has in common with a caller."""
-    return 1 if locality.region != caller.region else 2 + (locality.zone == caller.zone)
+    return sum(rank_in_ztunnel((Scope.NETWORK, Scope.REGION, Scope.ZONE), caller, (True, locality)))
 
 
 def lower_priority_than_local(peers: Sequence[Import], preference: Preference) -> set[str]:
     """Return the links of the peers that are farther from the callers than the local Pods are."""
     return {to.origin.peer for to in peers if _closeness(to, preference) < _local_closeness(preference)}
+
+
+@lru_cache(maxsize=1 << 13)
+def _located(backend: Backend, distance: int, place: tuple[bool, int]) -> Backend:
+    return backend._replace(is_far=place[0], distance=distance, place=place)
 
 
 def _distance(to: Import, preference: Preference) -> int:
@@ -220,10 +255,12 @@ def _closeness(to: Import, preference: Preference) -> int:
     scopes, callers = preference.scopes, preference.zones
     if to.is_direct and Scope.NETWORK in scopes:
         return _SAME_NETWORK
+    if Scope.REGION not in scopes:
+        return _ELSEWHERE
     localities = localities_of(to)
     if Scope.ZONE in scopes and any([Locality(at.region, at.zone)] == list(callers) for at in localities):
         return _SAME_ZONE
-    is_near = Scope.REGION in scopes and {at.region for at in localities} & {at.region for at in callers}
+    is_near = {at.region for at in localities} & {at.region for at in callers}
     return _SAME_REGION if is_near else _ELSEWHERE
 
 

@@ -7,7 +7,7 @@ real_shares.py does the same for what istiod sends.
 A caller may run on any node. So a peer stands by only if no node would choose it for any port.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -17,23 +17,22 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.global_names import Definition, GlobalName
 from peerd.derive.routing.tables import RoutingTables
-from peerd.derive.routing.traffic_distribution import fill_locality
+from peerd.derive.routing.traffic_distribution import Place, fill_locality, rank_in_ztunnel
 from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service
 from peerd.model.federation import PortSet
 from peerd.model.record import Record
 from peerd.model.routing import OWN_CLUSTER, WHOLE, CallShare, ClusterRoute, Reason
 
-_Place = tuple[bool, Locality]  # whether it is on our network, and where
 _NO_PREFERENCE = LoadBalancing()
 
 
 class _Offer(Record, frozen=True):
     """Where a cluster has ready endpoints, and for which ports. It has no counts, so it rarely changes."""
 
-    places: frozenset[tuple[_Place, frozenset[int]]]
+    places: frozenset[tuple[Place, frozenset[int]]]
 
-    def of_port(self, port: int) -> frozenset[_Place]:
+    def of_port(self, port: int) -> frozenset[Place]:
         return frozenset(place for place, ports in self.places if port in ports)
 
     def only(self, ports: Iterable[int]) -> "_Offer":
@@ -142,20 +141,6 @@ class NearestClusters:
         )
 
 
-def closeness(
-    scopes: Sequence[Scope], is_same: Callable[[Scope], bool], *, ends_at_network: bool = False
-) -> tuple[bool, ...]:
-    """Return ztunnel's rank of an endpoint: which of the *scopes* it shares with the caller. More is nearer.
-
-    A scope counts only if all earlier ones are shared. Since Istio 1.31, a leading network need not be.
-    """
-    met: list[bool] = []
-    for scope in scopes:
-        earlier = met[1:] if scopes[0] is Scope.NETWORK and not ends_at_network else met
-        met.append(all(earlier) and is_same(scope))
-    return tuple(met)
-
-
 def _nearest(offers: dict[str, _Offer], service: Service, callers: Sequence[Locality]) -> set[str]:
     """Return the links of the clusters that some caller chooses for some port."""
     scopes = _balancing(service).routing_preference
@@ -163,23 +148,14 @@ def _nearest(offers: dict[str, _Offer], service: Service, callers: Sequence[Loca
     ports = (port.service_port for port in service.ports)
     for rivals in {frozenset((to, to.of_port(port)) for to in kinds) for port in ports}:
         for caller in callers:
-            ranks = {to: max(_rank(scopes, caller, at) for at in places) for to, places in rivals if places}
+            ranks = {
+                to: max(rank_in_ztunnel(scopes, caller, at) for at in places)
+                for to, places in rivals
+                if places
+            }
             best = max(ranks.values(), default=())
             chosen.update(to for to, rank in ranks.items() if rank == best)
     return {link for link, offer in offers.items() if offer in chosen}
-
-
-@lru_cache(maxsize=1 << 12)
-def _rank(scopes: tuple[Scope, ...], caller: Locality, place: _Place) -> tuple[bool, ...]:
-    """Return an endpoint's rank for a caller whose own node has no endpoint."""
-    on_our_network, at = place
-    same = {
-        Scope.NETWORK: on_our_network,
-        Scope.REGION: caller.region == at.region,
-        Scope.ZONE: caller.zone == at.zone,
-        Scope.SUBZONE: caller.subzone == at.subzone,
-    }
-    return closeness(scopes, lambda scope: same.get(scope, False))
 
 
 def _serves_all(own: _Offer, service: Service) -> bool:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.derive.routing_reports.nearest_clusters import closeness
+from peerd.derive.routing.traffic_distribution import closeness
 from peerd.model.address import Locality, Scope
 from peerd.model.routing import Reason
 from tests.support.builders import attached
