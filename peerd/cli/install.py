@@ -10,8 +10,9 @@ from typing import IO, NoReturn
 
 import click
 
-from peerd.cli.contexts import context_option, kubeconfig_option
+from peerd.cli.contexts import Session, context_option, kubeconfig_option
 from peerd.cli.parameters import Duration, InputFile, choice
+from peerd.cli.plans import JSON, Dialogue, DryRun, dry_run_option, exit_code_option
 from peerd.cli.questions import ask_first
 from peerd.cli.terminal import fail, say
 from peerd.kube.kubeconfig import CredentialsError
@@ -19,18 +20,22 @@ from peerd.model.versions import dotted
 from peerd.operate.clusters import current_context, has_context
 from peerd.operate.errors import FINDINGS, NotDoneError
 from peerd.operate.install import fit, script
+from peerd.operate.install.callers import check_callers
 from peerd.operate.install.gitops import gitops
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
+from peerd.operate.install.pending import pending_steps
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import releases
 from peerd.operate.join.gateways import check_install
-from peerd.operate.plan.executor import carry_out, dry_run
+from peerd.operate.join.site import Plan
+from peerd.operate.plan import executor
 from peerd.operate.plan.tools import Tools
 
 _AGAIN = "Fix this, and run the command again."
 _EXAMPLES = """\b
 Examples:
   peerd install east.yaml --context east
+  peerd install east.yaml --context east --dry-run --exit-code
   peerd install east.yaml --generate > east.sh
 """
 
@@ -53,12 +58,14 @@ Examples:
     help="How long to wait for the control plane, and then for the rest; 0: not at all.",
 )
 @click.option("--force", is_flag=True, help="Give a running cluster another network or trust domain.")
+@dry_run_option
+@exit_code_option
 @click.option("--generate", is_flag=True, help="Print the commands, and run nothing.")
 @click.option(
     "-o",
     "--output",
-    type=choice("flux", "argocd"),
-    help="With --generate: print the objects of Flux or Argo CD instead of commands.",
+    type=choice("flux", "argocd", JSON),
+    help="With --generate: print the objects of Flux or Argo CD instead of commands. With --dry-run: json.",
 )
 def install(
     *,
@@ -68,6 +75,8 @@ def install(
     mode: str | None,
     patience: float,
     force: bool,
+    dry_run: bool,
+    exit_code: bool,
     generate: bool,
     output: str | None,
 ) -> None:
@@ -79,6 +88,10 @@ def install(
     and ztunnel. peerd's charts install peerd and the east-west gateway. The command first checks that it can
     finish, and at the end waits until everything is ready. Otherwise it names the cause and exits with 1.
     """
+    if generate and dry_run:
+        fail("--generate: changes nothing anyway; leave out --dry-run")
+    preview = DryRun.of(output, dry_run=dry_run, exit_code=exit_code)
+    output = None if output == JSON else output
     if output and not generate:
         fail("--output: can be used only with --generate")
     try:
@@ -105,20 +118,43 @@ def install(
         say(f"peerd: warning: {description.name}: {warning}", error=True)
     if generate:
         click.echo(text, nl=False)
-        return
-    _carry_out(wanted, Tools(kubeconfig, context), patience, force=force)
+    elif preview:
+        _preview(wanted, Tools(kubeconfig, context), preview, force=force)
+    else:
+        _carry_out(wanted, Tools(kubeconfig, context), patience, force=force)
+
+
+def _preview(wanted: InstallFile, tools: Tools, how: DryRun, *, force: bool) -> NoReturn:
+    found = _look(wanted, tools, force=force)
+    plan, context = Plan(problems=found.problems, notes=found.warnings), tools.context or wanted.cluster
+    steps = list(script.steps(found.wanted, tools, waits=False))
+    plan.problems = plan.problems or asyncio.run(executor.dry_run(steps))
+    try:
+        plan.steps = [] if plan.problems else list(pending_steps(steps, context))
+    except NotDoneError as error:
+        plan.problems.append(str(error))
+    session = Session(tools.kubeconfig, ())
+    if (dialogue := Dialogue(session, [context])).show(plan, how):
+        dialogue.conclude(plan)
+    sys.exit(min(session.codes, default=0))
+
+
+def _look(wanted: InstallFile, tools: Tools, *, force: bool) -> Preflight:
+    found = Preflight(wanted, tools)
+    found.look(force=force)
+    check_install(found, tools)
+    check_callers(found, tools)
+    return found
 
 
 def _carry_out(wanted: InstallFile, tools: Tools, patience: float, *, force: bool) -> None:
     _ask_about_context(wanted, tools)
     say("Checking tools, versions, permissions and charts")
-    found = Preflight(wanted, tools)
-    found.look(force=force)
-    check_install(found, tools)
+    found = _look(wanted, tools, force=force)
     for warning in found.warnings:
         say(f"peerd: warning: {warning}", error=True)
     steps = list(script.steps(found.wanted, tools, waits=bool(patience)))
-    if problems := found.problems or asyncio.run(dry_run(steps)):
+    if problems := found.problems or asyncio.run(executor.dry_run(steps)):
         _stop(problems, "Nothing was changed.")
     say(
         f"Installing cluster {wanted.cluster} with Istio {wanted.version},"
@@ -127,7 +163,7 @@ def _carry_out(wanted: InstallFile, tools: Tools, patience: float, *, force: boo
     for step in steps:
         say(f"  {step.title}")
         try:
-            asyncio.run(carry_out(step, say, patience))
+            asyncio.run(executor.carry_out(step, say, patience))
         except NotDoneError as error:
             is_taken = re.search("ownership|conflict", str(error)) and not wanted.takes_ownership
             advice = " To take over objects that others installed, write `onConflict: Force`."

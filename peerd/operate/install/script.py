@@ -39,7 +39,6 @@ def headline(wanted: InstallFile) -> str:
 
 def steps(wanted: InstallFile, tools: Tools, *, waits: bool = True) -> Iterator[Step]:
     planned = releases(wanted)
-    apply = f"{tools.kubectl} apply --server-side"
     namespaces: dict[str, dict[str, Any]] = {each.namespace: {} for each in planned}
     namespaces.pop("kube-system", None)
     if wanted.implied.has_gateway_namespace:
@@ -48,8 +47,9 @@ def steps(wanted: InstallFile, tools: Tools, *, waits: bool = True) -> Iterator[
     force = " --force-conflicts" if wanted.takes_ownership else ""
     for name, metadata in namespaces.items():
         tree = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, **metadata}}
+        flags = f"--server-side --field-manager={MANAGER}{force} --filename - {shell.inline(tree)}"
         yield _commands(
-            f"Namespace {name}", f"{apply} --field-manager={MANAGER}{force} --filename - {shell.inline(tree)}"
+            f"Namespace {name}", f"{tools.kubectl} apply {flags}", f"{tools.kubectl} diff {flags}"
         )
     yield _gateway_api(wanted, tools)
     if wanted.keeps_key:
@@ -79,8 +79,8 @@ def _first_flags(wanted: InstallFile, release: Release, tools: Tools) -> str:
     )
 
 
-def _commands(title: str, commands: str) -> Step:
-    return Step(title, [Shell(commands)])
+def _commands(title: str, commands: str, is_done: str) -> Step:
+    return Step(title, [Shell(commands, is_done)])
 
 
 def _gateway_api(wanted: InstallFile, tools: Tools) -> Step:
@@ -91,21 +91,24 @@ def _gateway_api(wanted: InstallFile, tools: Tools) -> Step:
             f"  *v1.2[89].* | *v1.30.*) definitions={OLDER_GATEWAY_API} ;;\n"
             "esac\n"
         )
+    exists = f"{tools.kubectl} get crd {GATEWAYS} >/dev/null 2>&1"
     return _commands(
         "The Gateway API's CustomResourceDefinitions, unless the cluster has them",
-        f"{commands}{tools.kubectl} get crd {GATEWAYS} >/dev/null 2>&1 ||\n"
-        f'  {tools.kubectl} apply --server-side --filename "$definitions"\n',
+        f'{commands}{exists} ||\n  {tools.kubectl} apply --server-side --filename "$definitions"\n',
+        exists,
     )
 
 
 def _certificates(wanted: InstallFile, tools: Tools) -> Step:
-    unless = f"{tools.kubectl} get secret cacerts --namespace {wanted.namespace} >/dev/null 2>&1 ||\n  "
+    exists = f"{tools.kubectl} get secret cacerts --namespace {wanted.namespace} >/dev/null 2>&1"
+    unless = f"{exists} ||\n  "
     if not wanted.certificates:
-        return _commands("Look for the cluster's CA", f"{unless}echo '{NO_CA}' >&2\n")
+        return _commands("Look for the cluster's CA", f"{unless}echo '{NO_CA}' >&2\n", "true")
     return _commands(
         "The cluster's CA, unless the Secret cacerts exists",
         f"{unless}{tools.kubectl} create secret generic cacerts --namespace {wanted.namespace}"
         f" --from-file={shlex.quote(wanted.certificates)}\n",
+        exists,
     )
 
 

@@ -21,6 +21,7 @@ case "$told" in
   "helm list"*) echo "$RELEASES" ;;
   "helm upgrade"*) echo "NOTES: a long text" ;;
   */version) echo '{"gitVersion": "'$KUBERNETES'"}' ;;
+  "kubectl get deployments --selector"*json) echo '{"items": []}' ;;
   "kubectl get deployments --"*) echo "$ARGUMENTS" ;;
   "kubectl get namespace "*) echo "$NETWORK" ;;
   "kubectl get configmap istio "*) echo "$MESH" ;;
