@@ -15,7 +15,7 @@ from peerd.model.config import SETTINGS
 from peerd.model.mode import LEAVE_MODE, REMOVED_MODES
 from peerd.model.sizes import SIZES
 from tests.support.apiserver import ApiFailure
-from tests.support.builders.kube_objects import SYSTEM, kube_object
+from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object
 from tests.support.helm import CHARTS, HelmError, helm, template
 from tests.support.helm.made import by_name, dry_run
 from tests.support.helm.values import OTHER, PEERD, with_values
@@ -182,6 +182,16 @@ def verbs(objects, resource):
 )
 def test_the_roles_grant_only_what_the_chosen_features_need(changes, resource, expected):
     assert verbs(template("peerd", with_values(changes), namespace=SYSTEM), resource) == expected
+
+
+def test_the_chart_does_not_upgrade_a_release_before_0_12_0(api_server, tmp_path):
+    api_server.admin.create(kube_object("Namespace", "old"))
+    container, labels = {"name": "peerd", "image": "peerd"}, {"helm.sh/chart": "peerd-0.11.0"}
+    api_server.admin.create(deployment("peerd", container, namespace="old", labels=labels))
+    command = "template", "peerd", str(CHARTS / "peerd"), "--namespace", "old", "--dry-run=server"
+    place = "--kubeconfig", str(api_server.kubeconfig()), "--kube-version", "1.36.0"
+    with pytest.raises(HelmError, match=r"first bring all clusters to 0\.12\.0"):
+        helm(*command, *place, home=tmp_path)
 
 
 @pytest.mark.parametrize("name", ["cacerts", "istio-ca-secret"])
