@@ -304,10 +304,9 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "NAME",
-            "The PriorityClass of the gateways' Pods, or empty for none. With a lower one than peerd's, a new"
+            "The PriorityClass of the gateways' Pods, or none. With a lower one than peerd's, a new"
             " Pod of peerd can evict a gateway.",
             form=forms.OBJECT,
-            may_be_empty=True,
         ),
     ] = "system-cluster-critical"
     envoy_image: Annotated[
