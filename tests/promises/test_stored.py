@@ -25,7 +25,7 @@ from peerd.peering.persistence import ImportJournal
 from peerd.publish.snapshot_stores import InConfigMap
 from peerd.sources.decode import decode_tree
 from tests.promises.names import paths, promised
-from tests.promises.samples import HERE, SETTINGS, V0_2, V0_3, V0_5, V0_12, Restored, contains, served
+from tests.promises.samples import HERE, SETTINGS, V0_2, V0_3, V0_4, V0_5, V0_12, Restored, contains, served
 from tests.support.builders.generated_objects import NOBODY, NORTH, Process, endpoints, entry, puts
 from tests.support.builders.manifests import remote_gateway
 from tests.support.fakes.fake_objects import FakeObjects
@@ -113,6 +113,18 @@ async def test_imports_inventories_and_trusted_domains_are_restored(place, tmp_p
         await east.close()
 
 
+def test_a_stored_import_keeps_its_closed_names_and_its_waypoints_digest(tmp_path):
+    journal = ImportJournal(tmp_path / shutil.copy(V0_4 / "state" / "imports", tmp_path))
+    (west,) = journal.load()
+    journal.close()
+    protection = {
+        stored.name: msgspec.to_builtins(decode_federated_service(stored.payload).protection)
+        for stored in west.resources
+        if stored.type_url == FEDERATED_SERVICE
+    }
+    assert contains(protection, json.loads((V0_4 / "state" / "expected.json").read_text())["protection"])
+
+
 @pytest.mark.parametrize("release", ["2061d1de"])
 async def test_a_state_directory_keeps_a_moved_pin(east, release):
     """Both clusters have renewed their CAs. The link still pins west's first one."""
@@ -167,7 +179,7 @@ async def test_the_config_map_of_imports_keeps_every_field_of_its_services():
         assert contains(*(MessageToDict(peering_pb2.FederatedService.FromString(each)) for each in both))
 
 
-@pytest.mark.parametrize(("folder", "expected"), [(V0_2, EXPECTED), (V0_3, THIRD_EXPECTED)])
+@pytest.mark.parametrize(("folder", "expected"), [(V0_2, EXPECTED), (V0_3, V0_4, THIRD_EXPECTED)])
 def test_stored_imports_keep_every_resource_and_the_history_of_the_gateway(folder, expected, tmp_path):
     journal = ImportJournal(tmp_path / shutil.copy(folder / "state" / "imports", tmp_path))
     (west,) = journal.load()
