@@ -179,7 +179,7 @@ async def test_the_config_map_of_imports_keeps_every_field_of_its_services():
         assert contains(*(MessageToDict(peering_pb2.FederatedService.FromString(each)) for each in both))
 
 
-@pytest.mark.parametrize(("folder", "expected"), [(V0_2, EXPECTED), (V0_3, V0_4, THIRD_EXPECTED)])
+@pytest.mark.parametrize(("folder", "expected"), [(V0_2, EXPECTED), (V0_3, THIRD_EXPECTED)])
 def test_stored_imports_keep_every_resource_and_the_history_of_the_gateway(folder, expected, tmp_path):
     journal = ImportJournal(tmp_path / shutil.copy(folder / "state" / "imports", tmp_path))
     (west,) = journal.load()
