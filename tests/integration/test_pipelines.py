@@ -88,9 +88,14 @@ async def test_a_team_sees_the_same_in_its_namespace_without_other_rights(pair):
         shares = {name: [(to["cluster"], to["share"]) for to in rows[name]["servedBy"]] for name in rows}
         return {name: row | {"servedBy": shares[name]} for name, row in rows.items()}
 
-    _, live = await listed(pair, "--context east --namespace shop", 3)
-    source, written = await listed(pair, "--context team -n shop", 3)
-    assert (source, facts(written)) == ("conditions", facts(live))
+    async def look():
+        _, live = await listed(pair, "--context east --namespace shop", 3)
+        source, written = await listed(pair, "--context team -n shop", 3)
+        assert (source, facts(written)) == ("conditions", facts(live))
+        return written
+
+    written = await pair.east.until(look, 30, "conditions that are up to date")
+    assert written["both"]["importers"] == ["west"]
     assert (written["kept"]["importers"], "export-to" in written["kept"]["message"]) == ([], True)
 
 

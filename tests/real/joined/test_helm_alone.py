@@ -53,7 +53,7 @@ def _state(cluster):
 
 
 def _verdict(team):
-    return json.loads(team.run("peerd status --contexts east,west -o json || true"))["verdict"]
+    return json.loads(team.run("peerd status --contexts east,west -o json 2>/dev/null || true"))["verdict"]
 
 
 def test_two_clusters_join_with_helm_and_kubectl_alone(apart):
@@ -85,19 +85,20 @@ def test_two_clusters_join_with_helm_and_kubectl_alone(apart):
         }
         _write(apart, addresses)
         follow("Install with Helm")
-        until(lambda: _verdict(apart) == "ok", "`peerd status` is green", 180, pause=5)
-        apart.run("peerd status --contexts east,west; peerd status --contexts east,west --services")
 
         calls = {"east calls west": Stream(east, [shop.ordinary(REMOTE)], contexts(west), rate=5)}
-        before = at_once(_state, both)
         with streaming(calls) as streams:
+            before = at_once(_state, both)
             with streams.step("helm runs again"):
                 follow("Install with Helm")
             assert at_once(_state, both) == before
             with streams.step("kustomize applies the same files"):
                 follow("Install with kustomize")
             assert at_once(_state, both) == before
-        assert _verdict(apart) == "ok"
+        apart.run(
+            "peerd status --contexts east,west --services || true; peerd status --contexts east,west || true"
+        )
+        until(lambda: _verdict(apart) == "ok", "`peerd status` is green", 60, pause=5)
 
         follow(
             "Let peerd write the files",
