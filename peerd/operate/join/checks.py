@@ -78,8 +78,8 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
         if refusal := refusal_of_older(other_chart_version(site)):
             plan.refuse(site, refusal)
         if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
-            other = f"peerd runs there in mode {mode}; link it with `peerd multicluster link`"
-            plan.refuse(site, refusal_of_removed(mode) or other)
+            advice = f"peerd runs there in mode {mode}; link it with `peerd multicluster link`"
+            plan.refuse(site, refusal_of_removed(mode) or advice)
     for site, other in combinations(sites, 2):
         _check_pair(plan, site, other)
     for site, other in permutations(sites, 2):
