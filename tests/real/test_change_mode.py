@@ -7,7 +7,7 @@ import yaml
 
 from tests.real import sample
 from tests.real.calls import calling
-from tests.real.clusters import NAMESPACE, at_once, until
+from tests.real.clusters import NAMESPACE, at_once
 from tests.real.empty import NEEDS_EMPTY
 from tests.real.istio import HELMS
 from tests.real.operators import NAMES, NEW_IMAGE, PLACES, SMALL_PEERD, Operator
@@ -81,17 +81,11 @@ def test_east_gets_an_istiod_and_gives_it_up_again(empty, tmp_path):
             operator.run(text.replace("cluster.local", TRUST_DOMAIN))
             assert east.mode == new
             east.settle_on(NEW_IMAGE)
-            until(
-                lambda: not any(c.calls(time.monotonic() - 10).failed() for c in callers.values()),
-                "calls work",
-            )
             operator.run("peerd multicluster check --contexts east,west --wait 2m")
             for name, caller in callers.items():
-                print(
-                    f"\n{new}, {name}: {caller.calls(began)}; failed: {caller.calls(began).failed()}", end=""
-                )
+                print(f"\n{new}, {name}: {caller.calls(began)}", end="")
+                assert not caller.lost()
             assert _addresses(east) == before
-            assert not callers["local"].lost()
         assert [pod["metadata"]["uid"] for pod in east.pods(east.ztunnel())] == [
             pod["metadata"]["uid"] for pod in ztunnels
         ]
