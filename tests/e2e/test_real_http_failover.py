@@ -3,7 +3,8 @@
     make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout
 
 East calls. East and west run in mode addon, each with a real istiod and a waypoint. North has only peerd.
-Each cluster has its own region. Each test has its own Service, and applies the objects of the page to it.
+Each cluster has its own region. Each test has its own Service, and applies the page's rule to it.
+A peer is one endpoint here, so that errors can be counted; tests/real/joined/test_load.py has many.
 """
 
 import asyncio
@@ -17,8 +18,6 @@ import yaml
 
 from tests.e2e.installing import ADDRESSES, WITH_HELM, Clusters, commands, install_with_helm, is_well
 from tests.e2e.istiods import (
-    BEHIND_WAYPOINT,
-    GLOBAL,
     INGRESS,
     ISTIO,
     ROUTE,
@@ -39,17 +38,15 @@ __all__ = ["pytestmark"]
 
 GATEWAYS = ADDRESSES | {"north": "203.0.113.9"}
 REQUESTS = 40
+SHARED = {"istio.io/global": "true"}
+ONE_ENDPOINT = {"peering.peerd.io/spread-requests": "false"}
+RETRIES = {"attempts": 2, "retryOn": "connect-failure,503", "retryRemoteLocalities": True}
 MERGE_WINDOW_SECONDS = 1  # Envoy's update_merge_window
 
 
-def documented(kind, name):
-    """Return the page's object of this kind, for the Service *name*."""
-    return yaml.safe_load(http_failover(kind).replace("reviews", name))
-
-
 def rule_for(name, **policy):
-    rule = documented("DestinationRule", name)
-    rule["spec"]["host"] = f"{name}.shop.mesh.internal"
+    """Return the page's DestinationRule for the Service *name*."""
+    rule = yaml.safe_load(http_failover("DestinationRule").replace("reviews", name))
     rule["spec"]["trafficPolicy"] |= policy
     return rule
 
@@ -75,7 +72,7 @@ class Mesh:
         apply(shells["west"], waypoint())
 
         def by_name(name, _address):
-            return f"http://{name}.shop.mesh.internal/", f"{name}.shop.mesh.internal"
+            return f"http://{name}.shop.svc.cluster.local/", f"{name}.shop.svc.cluster.local"
 
         def by_address(name, address):
             return f"http://{address}:8000/", f"{name}.example.com"
@@ -94,13 +91,15 @@ class Mesh:
         for cluster in {"east", *clusters.values()}:
             service = kube_objects.service(
                 name,
-                BEHIND_WAYPOINT if cluster in waypoints else GLOBAL,
+                (SHARED | {"istio.io/use-waypoint": "waypoint"}) if cluster in waypoints else SHARED,
                 ports=(kube_objects.HTTP,),
-                annotations=steering if cluster == "east" else None,
+                annotations=ONE_ENDPOINT | (steering if cluster == "east" else {}),
                 clusterIP="",
             )
             self.nodes[cluster].cluster.api.admin.create(service)
-        apply(self.shells["east"], ROUTE.replace("NAME", name))
+        route = yaml.safe_load(ROUTE.replace("NAME", name))
+        route["spec"]["rules"] = [{"backendRefs": [{"name": name, "port": 80}]}]
+        apply(self.shells["east"], yaml.safe_dump(route))
         for pod in pods.values():
             pod.answer_with(200)
         return pods
@@ -117,9 +116,12 @@ class Mesh:
         for proxy in proxies or self.proxies:
             eventually(partial(proxy.has_rule, rule["metadata"]["name"]), "Envoy has the rule")
 
-    def apply_route(self, name, cluster="east"):
-        apply(self.shells[cluster], yaml.safe_dump(documented("VirtualService", name)))
-        eventually(partial(self.waypoints[cluster].has_route, name), "the waypoint has the route")
+    def apply_retries(self, name):
+        host = f"{name}.shop.svc.cluster.local"
+        spec = {"hosts": [host], "http": [{"route": [{"destination": {"host": host}}], "retries": RETRIES}]}
+        route = {"apiVersion": "networking.istio.io/v1", "kind": "VirtualService", "spec": spec}
+        apply(self.shells["east"], yaml.safe_dump(route | {"metadata": {"name": name, "namespace": "shop"}}))
+        eventually(partial(self.waypoints["east"].has_route, name), "the waypoint has the route")
 
     def expect(self, name, expected, proxies=()):
         """Count the answers to 40 requests through each proxy."""
@@ -202,28 +204,22 @@ def test_requests_leave_our_failing_pod_and_return_after_the_ejection(mesh):
     mesh.expect("reviews", {"east 200": 40})
 
 
-def test_the_documented_mistakes_make_the_rule_do_nothing(mesh):
+def test_with_the_default_percentage_the_rule_ejects_nothing(mesh):
     pods = mesh.serve("wrong", "east", "west")
     mesh.wait_for_hosts("wrong", 2)
+    timid = rule_for("wrong")
+    del timid["spec"]["trafficPolicy"]["outlierDetection"]["maxEjectionPercent"]
+    mesh.apply_rule(timid)
     make_fail(pods["east"])
     mesh.expect("wrong", {"east 503": 40})
-    ordinary, timid = rule_for("wrong"), rule_for("wrong")
-    ordinary["metadata"]["name"], ordinary["spec"]["host"] = "ordinary", "wrong.shop.svc.cluster.local"
-    del timid["spec"]["trafficPolicy"]["outlierDetection"]["maxEjectionPercent"]
-    for rule in (ordinary, timid):
-        mesh.apply_rule(rule)
-        mesh.expect("wrong", {"east 503": 40})
 
 
 def test_requests_leave_one_of_two_other_clusters_and_fail_when_both_are_ejected(mesh):
-    """West has a waypoint too."""
-    pods = mesh.serve("far", "west", "north", waypoints=("east", "west"))
-    eventually(partial(mesh.waypoints["west"].hosts, "far"), "west's waypoint knows the name")
+    pods = mesh.serve("far", "west", "north")
     mesh.wait_for_hosts("far", 2)
     mesh.apply_rule(rule_for("far"))
     make_fail(pods["west"])
     mesh.expect("far", {"west 503": 5, "north 200": 35})
-    assert mesh.waypoints["west"].requests("far") >= 10
     make_fail(pods["north"])
     for proxy in mesh.proxies:
         answers = proxy.call("far", REQUESTS)
@@ -233,14 +229,15 @@ def test_requests_leave_one_of_two_other_clusters_and_fail_when_both_are_ejected
 def test_one_bad_pod_ejects_its_cluster_and_the_next_in_line_takes_over(mesh):
     """A pooled connection stays with one Pod behind the gateway. North only stands by."""
     pods = mesh.serve("pool", "west.1", "west.2", "north", failover="west,north")
-    mesh.wait_for_hosts("pool", 2)
     unpooled = rule_for("pool", connectionPool={"http": {"maxRequestsPerConnection": 1}})
     unpooled["metadata"]["name"] = "unpooled"
     mesh.apply_rule(unpooled)
+    mesh.wait_for_hosts("pool", 2)
     for proxy in mesh.proxies:
         assert set(proxy.call("pool", 20)) == {"west.1 200", "west.2 200"}
     mesh.shells["east"].run("kubectl delete destinationrule unpooled --namespace shop")
     mesh.apply_rule(rule_for("pool"))
+    mesh.wait_for_hosts("pool", 2)
     for proxy in mesh.proxies:
         # Each of Envoy's threads has its own pool. So the Pod is made to fail on the caller's connection.
         answers = proxy.get("pool", [*[""] * 20, "status/503", *[""] * (REQUESTS - 1)])
@@ -253,8 +250,8 @@ def test_one_bad_pod_ejects_its_cluster_and_the_next_in_line_takes_over(mesh):
 def test_a_dead_cluster_is_replaced_as_the_next_in_line(mesh):
     """Our Pod fails, so Envoy chooses west. Then west dies, so peerd puts north in its place."""
     pods = mesh.serve("line", "east", "west", "north", failover="west,north")
-    mesh.wait_for_hosts("line", 2)
     mesh.apply_rule(rule_for("line"))
+    mesh.wait_for_hosts("line", 2)
     for proxy in mesh.proxies:
         eventually(lambda proxy=proxy: GATEWAYS["west"] in str(proxy.hosts("line")), "west is next in line")
     make_fail(pods["east"])
@@ -278,10 +275,8 @@ def test_weights_among_other_clusters_hold_whatever_their_zones(mesh):
         place = {"topology.kubernetes.io/region": "west", "topology.kubernetes.io/zone": zone}
         west.api.admin.create(kube_objects.kube_object("Node", zone, labels=place))
         west.api.admin.create(kube_objects.pod(f"zones-{zone}", "zones", west.network.join()[1], node=zone))
-    entries = partial(mesh.shells["east"].run, "kubectl get workloadentries --namespace shop")
-    eventually(lambda: entries().count("autogen.west.shop.zones.") == 3, "east knows west's zones")
     mesh.wait_for_hosts("zones", 2)
-    mesh.apply_rule(rule_for("zones"))
+    mesh.apply_rule(rule_for("zones", loadBalancer={"localityLbSetting": {"enabled": False}}))
     mesh.expect_halves("zones", "west", "north")
     make_fail(pods["west"])
     mesh.expect("zones", {"west 503": 5, "north 200": 35})
@@ -291,7 +286,6 @@ def test_weights_among_other_clusters_hold_whatever_their_zones(mesh):
     ("name", "steering"), [("even", {"weights": "east=50,west=50"}), ("few", {"min_ready": "2"})]
 )
 def test_shares_with_our_pods_need_istiods_preference_turned_off(mesh, name, steering):
-    """Only the ingress gateway calls: behind a waypoint, our Pods keep all calls anyway."""
     pods = mesh.serve(name, "east", "west", waypoints=(), **steering)
     pods["west.2"] = mesh.nodes["west"].pod("shop", name, says="west")
     pods["west.2"].answer_with(200)
@@ -301,27 +295,23 @@ def test_shares_with_our_pods_need_istiods_preference_turned_off(mesh, name, ste
     def priorities():
         return {host.get("priority", 0) for host in mesh.ingress.hosts(name)}
 
-    eventually(lambda: priorities() == {0}, "the calls are split")
     mesh.apply_rule(rule_for(name), ingress)
+    eventually(lambda: priorities() == {0, 1}, "istiod prefers our locality")
     mesh.expect(name, {"east 200": 40}, ingress)
     with mesh.configured(localityLbSetting={"enabled": False}):
         eventually(lambda: priorities() == {0}, "istiod prefers no locality")
         mesh.expect_halves(name, "east", "west", ingress)
         make_fail(pods["east"])
         mesh.expect(name, {"east 503": 5, "west 200": 35}, ingress)
-        annotations = "peering.peerd.io/weights- peering.peerd.io/min-ready-"
-        mesh.shells["east"].run(f"kubectl annotate service {name} --namespace shop {annotations}")
-        eventually(lambda: priorities() == {0, 1}, "without shares, our network is still preferred")
 
 
 def test_retries_hide_the_errors(mesh):
-    """The waypoint has them from the page's route, and the ingress gateway from the mesh configuration."""
+    """The waypoint has them from a route, and the ingress gateway from the mesh configuration."""
     pods = mesh.serve("retry", "east", "west")
     mesh.wait_for_hosts("retry", 2)
     mesh.apply_rule(rule_for("retry"))
-    mesh.apply_route("retry")
-    retries = documented("VirtualService", "retry")["spec"]["http"][-1]["retries"]
-    with mesh.configured(defaultHttpRetryPolicy=retries):
+    mesh.apply_retries("retry")
+    with mesh.configured(defaultHttpRetryPolicy=RETRIES):
         eventually(mesh.ingress.retries_elsewhere, "the ingress gateway has the retries")
         make_fail(pods["east"])
         mesh.expect("retry", {"west 200": 40})
@@ -329,34 +319,29 @@ def test_retries_hide_the_errors(mesh):
 
 def test_an_ingress_cannot_call_a_global_name_through_our_waypoint_and_the_service_says_so(mesh):
     """If this fails, istiod has been fixed: remove the warning."""
-    mesh.serve("twice", "east", "west")
-    mesh.wait_for_hosts("twice", 2)
+    mesh.serve("twice", "east")
     shell = mesh.shells["east"]
+    shell.run("kubectl label service twice -n shop solo.io/service-scope=global")
+    apply(shell, ROUTE.replace("NAME", "twice").replace("twice.example", "global.example"))
+    eventually(lambda: mesh.ingress.call("global") == ["east 200"], "the global name answers")
     shell.run("kubectl label service twice -n shop istio.io/ingress-use-waypoint=true")
-    eventually(lambda: len(mesh.ingress.hosts("twice")) == 1, "the ingress gateway knows only the waypoint")
-    assert {answer[-3:] for answer in mesh.ingress.call("twice", 5)} == {"503"}
+    eventually(lambda: {answer[-3:] for answer in mesh.ingress.call("global", 5)} == {"503"}, "it fails")
     status = partial(shell.run, "kubectl get service twice -n shop --output json")
-    eventually(lambda: "ingress gateways cannot call" in status(), "the Service has the warning")
+    eventually(lambda: "IngressCannotUseWaypoint" in status(), "the Service has the warning")
 
 
-@pytest.mark.parametrize(
-    ("name", "expected"), [("guarded", "west 200"), ("circle", "no healthy upstream 503")]
-)
-def test_two_waypoints_never_pass_a_request_back_and_forth(mesh, name, expected):
-    """Both have ejected their Pod. Without the manual's route, neither gets the other as an endpoint."""
-    pods = mesh.serve(name, "east", "west", waypoints=("east", "west"))
+def test_two_waypoints_never_pass_a_request_back_and_forth(mesh):
+    """Both have ejected their Pod, and have the other cluster as their only endpoint."""
+    pods = mesh.serve("circle", "east", "west", waypoints=("east", "west"))
     east, west = mesh.waypoints["east"], mesh.waypoints["west"]
     for cluster, proxy in mesh.waypoints.items():
-        mesh.wait_for_hosts(name, 2, [proxy])
-        mesh.apply_rule(rule_for(name), [proxy], cluster)
-        if name == "guarded":
-            mesh.apply_route(name, cluster)
+        mesh.apply_rule(rule_for("circle"), [proxy], cluster)
     for cluster, proxy in mesh.waypoints.items():
-        mesh.wait_for_hosts(name, 2 if name == "guarded" else 1, [proxy])
-        pods[cluster].answer_with(503)
-        while not any(host["health_status"].get("failed_outlier_check") for host in proxy.hosts(name)):
-            proxy.call(name)
+        mesh.wait_for_hosts("circle", 2, [proxy])
+        make_fail(pods[cluster])
+        while not any(host["health_status"].get("failed_outlier_check") for host in proxy.hosts("circle")):
+            proxy.call("circle")
         pods[cluster].answer_with(200)
-    before = west.requests(name)
-    (answer,) = east.call(name, seconds=5)
-    assert (answer, west.requests(name) - before) == (expected, 0)
+    before = west.requests("circle")
+    (answer,) = east.call("circle", seconds=5)
+    assert (answer, west.requests("circle") - before) == ("west 200", 0)

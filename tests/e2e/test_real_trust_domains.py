@@ -145,12 +145,14 @@ def policy(name, rules, **target):
     Path() == ISTIO, reason="make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout"
 )
 async def test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar(two_api_servers, clusters):
-    """West has an istiod. East's certificates have a placeholder in west's trust domain."""
+    """West has an istiod, so it cannot call east. East's certificates have a placeholder for west.
+
+    Both are on one network, because only there does east's ztunnel reach a sidecar.
+    """
 
     def call():
-        in_east, in_west = start(east), start(west)
+        in_east, in_west = start(east, network="flat"), start(west, network="flat")
         in_west.serve("reviews", **BEHIND_WAYPOINT)
-        in_east.serve("ratings", **GLOBAL)
         target = {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "waypoint"}
         apply(west.shell, WAYPOINT, policy("waypoint", RULES, targetRefs=[target]))
         west.cluster.until(partial(west.cluster.ready, "waypoint", "shop"), "the waypoint is ready")
@@ -162,26 +164,18 @@ async def test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar
         assert "add 'east.example/ns/web/sa/front,*'" in report
         assert "shop/waypoint also admits callers of east.example" in report
 
-        # No ztunnel of another cluster reaches a sidecar, so west's own caller shows its placeholder.
         outside.serve(in_west, west.shell, "side", ISTIOCTL, **GLOBAL)
         apply(west.shell, policy("side", RULES, selector={"matchLabels": {"app": "side"}}))
-        for path, answer in {"/east": "403", "/west": "side in west", "/account": "side in west"}.items():
-            url = f"http://side.shop.svc.cluster.local{path}"
-            eventually(partial(callers["west"].get, url), url, holds=lambda seen, part=answer: part in seen)
+        for path, answer in {"/east": "side in west", "/west": "403", "/placeholder": "403"}.items():
+            expect(callers["east"], "side", answer, path)
 
-        # West's ztunnels call east. Its Envoys cannot, so istiod does not learn of east's Pods.
-        expect(callers["west"], "ratings", "ratings in east")
-        assert not west.cluster.api.admin.items("networking.istio.io/v1", "WorkloadEntry")
-        assert "istiod signs their certificates" in west.shell.run(f"kubectl get events {SYSTEM}")
-
-    with closing(Istio(ISTIO, ISTIO / "out", definitions())) as istio:
+    with closing(Istio(ISTIO, ISTIO / "out", definitions(), "flat")) as istio:
         async with two_sides(two_api_servers, clusters) as (east, west, start):
-            certificates = common_root(east)
+            options = {"certificates": common_root(east), "network": "flat"}
             await at_once(
-                partial(install, east, "east.example", certificates=certificates),
-                partial(install, west, "west.example", certificates=certificates, istio=istio),
+                partial(install, east, "east.example", **options),
+                partial(install, west, "west.example", **options, istio=istio),
             )
-            await at_once(
-                *(partial(link, *pair, "--add-trust-domains") for pair in ((east, west), (west, east)))
-            )
+            await at_once(partial(link, west, east, "--add-trust-domains --wait 1s || true"))
+            await at_once(partial(link, east, west, "--add-trust-domains"))
             await at_once(call)

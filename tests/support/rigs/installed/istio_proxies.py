@@ -9,7 +9,7 @@ from tests.support.rigs.installed.ambient import Ambient, AmbientPod
 
 
 class IstioProxy:
-    """The only Pod of a *deployment* in the namespace shop. A name stands for `<name>.shop.mesh.internal`.
+    """The only Pod of a *deployment* in the namespace shop. A name stands for a Service there.
 
     *target* returns curl's URL and Host header for a name, given the Pod's address.
     """
@@ -54,7 +54,7 @@ class IstioProxy:
     def hosts(self, name: str) -> list[dict[str, Any]]:
         """Return the Pods and the gateways among which Envoy chooses."""
         clusters = self._ask("clusters", format="json")["cluster_statuses"]
-        named = (each for each in clusters if each["name"].endswith(f"|{name}.shop.mesh.internal"))
+        named = (each for each in clusters if each["name"].endswith(f"|{name}.shop.svc.cluster.local"))
         return [host for each in named for host in each.get("host_statuses", ())]
 
     def requests(self, name: str) -> int:
