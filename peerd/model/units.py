@@ -4,7 +4,7 @@ import re
 from fractions import Fraction
 
 _NUMBER = r"(?:[0-9]{1,20}(?:\.[0-9]{0,9})?|\.[0-9]{1,9})"
-_SECONDS = {"ms": Fraction(1, 1000), "s": 1, "m": 60, "h": 3600, "d": 86_400}
+_SECONDS: dict[str, Fraction | int] = {"ms": Fraction(1, 1000), "s": 1, "m": 60, "h": 3600, "d": 86_400}
 _AMOUNT = r"(?:[0-9]{1,9}(?:\.[0-9]{1,9})?|\.[0-9]{1,9})"
 DURATION_PATTERN = rf"[0-9]{{1,9}}|(?:{_AMOUNT}(?:{'|'.join(_SECONDS)})){{1,5}}"
 _PART = re.compile(r"([0-9.]+)([a-z]*)")

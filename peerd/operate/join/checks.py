@@ -75,8 +75,8 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
     await families.choose(sites)
     harmless = len(plan.problems)
     for site in sites:
-        if refusal := refusal_of_older(other_chart_version(site)):
-            plan.refuse(site, refusal)
+        if too_old := refusal_of_older(other_chart_version(site)):
+            plan.refuse(site, too_old)
         if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
             advice = f"peerd runs there in mode {mode}; link it with `peerd multicluster link`"
             plan.refuse(site, refusal_of_removed(mode) or advice)

@@ -246,7 +246,7 @@ def test_the_name_of_one_pod_works_without_a_local_service(pair):
 
 def test_peerd_may_change_no_service_of_a_user(pair):
     east, _ = pair
-    with pytest.raises(AssertionError, match="only its own detours"):
+    with pytest.raises(AssertionError, match="cannot delete resource"):
         east.kubectl(
             "delete",
             "service",
