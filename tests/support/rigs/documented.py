@@ -127,8 +127,6 @@ RUN_BY = {
         "docs/platform/certificates.md",
         "Replace the root of a joined mesh",
     ): "tests/real/joined/test_certificates.py",
-    ("CHANGELOG.md", "Upgrade to mirrors"): "tests/real/joined/test_upgrade.py",
-    ("CHANGELOG.md", "Go back to a release without mirrors"): "tests/real/joined/test_upgrade.py",
     ("docs/platform/mirrors.md", "See that it is local"): "tests/integration/test_mirrors.py",
     ("docs/platform/mirrors.md", "Replace the token and the key"): "tests/integration/test_mirrors.py",
     (
