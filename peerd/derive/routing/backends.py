@@ -75,7 +75,9 @@ class Backends:
         )
 
     def is_blocked(self, ctx: Context, to: Import) -> bool:
-        return self._is_addon and bool(ctx.get(self.blocked, (to.origin.peer, to.service.resource_name)))
+        return (
+            self._is_addon and ctx.get(self.blocked, (to.origin.peer, to.service.resource_name)) is not None
+        )
 
     def has(self, ctx: Context, key: str) -> bool:
         """Return whether a peer that is not closed has ready endpoints for a name."""
@@ -125,8 +127,8 @@ class Backends:
 
     def _may_be_blind(self, ctx: Context, to: Import, key: str) -> bool:
         """Return whether no peer answers, and calls could move to peers that are not probed yet."""
-        has_rivals = key != to.key or ctx.get(self._names.shared, key)
-        return bool(has_rivals and ctx.get(self._names.accepted.blind, ONLY))
+        has_rivals = key != to.key or ctx.get(self._names.shared, key) is not None
+        return has_rivals and ctx.get(self._names.accepted.blind, ONLY) is not None
 
     def _verdict(
         self, ctx: Context, to: Import, key: str, *, sidecars: bool

@@ -9,6 +9,7 @@ A hostname may have thousands of peers, and a mesh thousands of hostnames. So th
 
 from collections.abc import Callable, Container, Mapping, Sequence
 from functools import lru_cache
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -94,7 +95,8 @@ class Routing(OwnPods):
         )
         unusual = engine.filter("unusual backends", (self.backends.table,), _is_unusual)
         drained = engine.distinct("partly drained names", (unusual,), _partly_drained)
-        compared = engine.union("names that compare clusters", steering, self.ports.table, drained)
+        causes: tuple[Collection[str, Any], ...] = steering, self.ports.table, drained
+        compared = engine.union("names that compare clusters", *causes)
         joined = names.names, steering, self.ports.table
         self.decisions = engine.derive_many("decisions", compared, self._decide, joined=joined)
         self.plans = engine.derive("plans of steered names", self.decisions, lambda _c, _k, to: to.plan)
@@ -155,7 +157,8 @@ class Routing(OwnPods):
         return policy.steering.min_ready if policy else 0
 
     def _routes(self, ctx: Context, _key: ImportKey, _unusual: object) -> _Routes | None:
-        imported, decided, routes = ctx.same(self._names.imports), dict(ctx.same(self._decided) or ()), {}
+        imported, pairs = ctx.same(self._names.imports), ctx.same(self._decided)
+        decided, routes = dict(pairs or ()), {}
         if imported is None:
             return None
         for key, backend in ctx.same(self.backends.table) or ():
