@@ -52,6 +52,10 @@ def _state(cluster):
     }
 
 
+def _own_root(cluster):
+    return "".join(by_hand.roots_of(cluster).partition("-----END CERTIFICATE-----")[:2]) + "\n"
+
+
 def _verdict(team):
     return json.loads(team.run("peerd status --contexts east,west -o json 2>/dev/null || true"))["verdict"]
 
@@ -67,7 +71,7 @@ def test_two_clusters_join_with_helm_and_kubectl_alone(apart):
         cluster.settle(istiod(cluster))
 
     east, west = both = apart.clusters[:2]
-    others_root = {east: by_hand.roots_of(west), west: by_hand.roots_of(east)}
+    others_root = {east: _own_root(west), west: _own_root(east)}
     _write(apart)
     with ExitStack() as undo:
         undo.callback(at_once, restore, both)
