@@ -60,12 +60,16 @@ def _give_class(cluster, name):
     cluster.settle(cluster.gateways()[0])
 
 
-def _evicted_by_upgrade(cluster, undo):
-    """Upgrade peerd while the gateway is the youngest Pod, which the scheduler takes first."""
+def _fill_and_restart_gateway(cluster, undo):
+    """Make the gateway the youngest Pod, which the scheduler evicts first."""
     _fill(cluster, undo)
     (gateway,) = cluster.gateways()
     cluster.kubectl("rollout", "restart", "deployment", gateway["metadata"]["name"], namespace=SYSTEM)
     cluster.settle(gateway)
+
+
+def _upgrade(cluster):
+    """Give peerd new Pods that do not fit. Return a function that names the Pods evicted so far."""
     before = {pod["metadata"]["uid"] for pod in cluster.items("pod", "--all-namespaces")}
     _change(cluster, "peerd", f'resources.requests.cpu="{_FOR_PEERD}m"')
 
@@ -81,11 +85,9 @@ def test_an_upgrade_of_peerd_evicts_no_gateway(team):
     west = team.west
     with ExitStack() as undo:
         undo.callback(_ask_for_cpu, west, SMALL_PEERD["requests"]["cpu"])
-        with (
-            streaming(team.usual_calls()) as streams,
-            streams.step("west's node fills, and peerd is upgraded"),
-        ):
-            victims = _evicted_by_upgrade(west, undo)
+        _fill_and_restart_gateway(west, undo)
+        with streaming(team.usual_calls()) as streams, streams.step("peerd is upgraded on west's full node"):
+            victims = _upgrade(west)
             west.settle(west.peerd())
         assert all(name.startswith("filler-") for name in victims()), victims()
 
@@ -96,5 +98,6 @@ def test_without_the_priority_the_same_upgrade_evicts_the_gateway(team):
         undo.callback(_give_class, west, None)
         undo.callback(_ask_for_cpu, west, SMALL_PEERD["requests"]["cpu"])
         _give_class(west, "")
-        victims = _evicted_by_upgrade(west, undo)()
+        _fill_and_restart_gateway(west, undo)
+        victims = _upgrade(west)()
         assert any(name.startswith("istio-eastwest-") for name in victims), victims
