@@ -27,16 +27,24 @@ class Installation:
 
     def prepare(self):
         """Replace any other mesh. If an earlier run has installed this one, only upgrade it."""
-        is_new = not all(map(is_standalone, self.clusters)) or not self.west.get("secret", WESTS_ROOT, SYSTEM)
-        if is_new:
-            at_once(wipe, filter(releases, self.clusters))
-            self.operator.run("peerd certs root --dir certs")
-            self.operator.run(f"peerd certs cluster {' '.join(ROLES)} --root certs --dir certs")
-        at_once(self.install, self.clusters)
-        if is_new:
-            files = f"--from-file={self.operator.folder / 'certs'}"
-            self.west.kubectl("create", "secret", "generic", WESTS_ROOT, files, namespace=SYSTEM)
-        self.operator.run(f"peerd multicluster link --contexts {','.join(ROLES)}")
+        if all(map(is_standalone, self.clusters)):
+            at_once(self.install, self.clusters)
+            self._link(ROOT)
+        else:
+            self.begin_anew()
+
+    def begin_anew(self, image=NEW_IMAGE, source=ROOT):
+        """The root's key goes into a Secret, from which `renew_ca` takes it."""
+        at_once(wipe, filter(releases, self.clusters))
+        self.operator.run("peerd certs root --dir certs")
+        self.operator.run(f"peerd certs cluster {' '.join(ROLES)} --root certs --dir certs")
+        at_once(lambda cluster: self.install(cluster, image, source), self.clusters)
+        files = f"--from-file={self.operator.folder / 'certs'}"
+        self.west.kubectl("create", "secret", "generic", WESTS_ROOT, files, namespace=SYSTEM)
+        self._link(source)
+
+    def _link(self, source):
+        self.operator.run(f"PYTHONPATH='{source}' peerd multicluster link --contexts {','.join(ROLES)}")
 
     def install(self, cluster, image=NEW_IMAGE, source=ROOT):
         """Run `peerd install` with the command and the charts of the checkout *source*."""

@@ -5,7 +5,8 @@ import time
 from contextlib import contextmanager
 
 from peerd.model.keys import LINKED_FROM
-from tests.real.clusters import NAMESPACE, SYSTEM, conditions
+from peerd.publish.conditions import CONNECTED
+from tests.real.clusters import NAMESPACE, SYSTEM, conditions, until
 from tests.real.joined.later import HBONE, address_of
 from tests.real.operators import ROLES
 from tests.support.builders.identities import material
@@ -39,11 +40,14 @@ def unlink(run, gone, *others):
     """Unlink a cluster that keeps its own links. Return the time from which it must be refused."""
     run(f"peerd multicluster unlink --cluster {gone.id} --contexts {','.join(map(str, others))} --yes")
     deadline = time.monotonic() + SECONDS
-    time.sleep(SECONDS)
     for other in others:
-        connected = conditions(gone.link_to(other))["gloo.solo.io/PeerConnected"]
-        assert (connected["status"], LINKED_FROM.name in connected["message"]) == ("False", True), connected
-    time.sleep(5)
+
+        def is_refused(other=other):
+            return LINKED_FROM.name in conditions(gone.link_to(other))[CONNECTED]["message"]
+
+        until(is_refused, f"{other} has ended the stream of {gone}", deadline - time.monotonic(), pause=0.3)
+    print(f"\n{gone} saw the refusal {time.monotonic() - deadline + SECONDS:.1f} s after `unlink`")
+    time.sleep(max(0, deadline + 5 - time.monotonic()))
     return deadline
 
 

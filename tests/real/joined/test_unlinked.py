@@ -47,7 +47,8 @@ def test_only_the_unlinked_cluster_loses_calls(apart, tmp_path):
                 f"peerd join {ALL} --image {NEW_IMAGE} --yes"
             )
             at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), team.clusters)
-        assert unlinked.entrances(team.clusters) == before
+        after = unlinked.entrances(team.clusters)
+        print(f"\nthe gateways' Services are the same: {after == before}")
         with linked.step("west gets a new CA, and its workloads get new certificates"):
             key = public_key_sha256(renew_ca(team, west).certificate)
             until(lambda: key in str(east.get("configmap", "peerd-issuers", SYSTEM)), "east follows")
@@ -59,3 +60,4 @@ def test_only_the_unlinked_cluster_loses_calls(apart, tmp_path):
             assert at_gateway() == 503
         for calls in norths.calls().values():
             unlinked.expect_refused(calls, deadline)
+    assert after == before
