@@ -119,8 +119,10 @@ def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) 
     groups = spread.groups(plain.cluster_id, plain.network, locality, plain.weight)
     has_fallback = spread.has_fallback and spread.endpoints > 1
     workloads = [replace(plain, locality=spread.fallback_locality(locality))] if has_fallback else []
-    for suffix, group in zip((".spread" if has_fallback else "", ".renewed"), groups, strict=False):
-        uid = plain.uid + suffix
+    for suffix, group in zip(("", ".renewed"), groups, strict=False):
+        # A deletion overtakes a write that waits for its object's rate limit. If a renewal ended by moving an
+        # entry to the new subzone, Envoys would meanwhile return to the old one. So each has its own entry.
+        uid = plain.uid + (group.suffix if has_fallback else suffix)
         workloads.append(
             replace(
                 plain,

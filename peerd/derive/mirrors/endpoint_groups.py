@@ -21,6 +21,12 @@ class EndpointGroup(NamedTuple):
     locality: Locality
     weight: int
 
+    @property
+    def suffix(self) -> str:
+        """The end of the name of its WorkloadEntry, which differs for each subzone of a renewal."""
+        subzone = self.locality.subzone.partition("-")[0]
+        return ".spread" if subzone == _SUBZONES[False, False] else f".{subzone}"
+
 
 class Spread(Record, frozen=True):
     """How many endpoints Envoys get for one peer's gateway and one hostname, and in which locality."""
