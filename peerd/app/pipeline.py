@@ -17,6 +17,7 @@ from itertools import chain, count
 from peerd.app.new_services import NewServices
 from peerd.derive.commit import Commit
 from peerd.derive.imports.network_gateways import trusted_namespaces
+from peerd.derive.imports.waiting_imports import Futile
 from peerd.derive.world import World
 from peerd.limits import RETURNING_NAMES
 from peerd.model.changes import Change, ObjectChange
@@ -53,6 +54,7 @@ _OTHER_REASON = "config"
 # istiod pushes after 100 ms without an event, and may then compute all endpoints of all Envoys again. Shorter
 # steps make it push only once, but very small ones cost us much more CPU time.
 _STEP_SECONDS, _SMALLEST_STEP = 0.05, 0.1
+_FUTILE_SECONDS = 10.0  # a slow peer that has failed a check mostly answers again within this time
 _ASK_SECONDS = 0.25  # how often to ask the budget while imports wait
 
 
@@ -124,6 +126,7 @@ class Pipeline:
         self.new_services = NewServices()
         self._budget, self._returns = budget or WorkBudget(), Work(RETURNING_NAMES)
         self._slow = frozenset[str]()  # the links with a slow gateway, at the last look
+        self._futile_since: dict[str, float] = {}  # by service
         self.revisions = 0
         self.triggers: Counter[str] = Counter()
         """For each reason, the number of batches that changed resources. A batch can have several reasons."""
@@ -187,7 +190,14 @@ class Pipeline:
             waiting.reconsider(service)  # a gateway that seemed slow may have turned out to be dead
         self._slow = slow
         waiting.release_urgent()
-        waiting.release(self._budget.choose(self._returns, waiting.services, _now()))
+        now, ready = _now(), waiting.services
+        futile = (service for service, links in ready.items() if isinstance(links, Futile))
+        self._futile_since = {service: self._futile_since.get(service, now) for service in futile}
+        if held := {
+            service for service, since in self._futile_since.items() if now < since + _FUTILE_SECONDS
+        }:
+            ready = {service: links for service, links in ready.items() if service not in held}
+        waiting.release(self._budget.choose(self._returns, ready, now))
 
     async def _run_batch(self) -> None:
         done, self._done = self._done, asyncio.Event()

@@ -14,6 +14,12 @@ Judge = Callable[[ImportKey], Collection[str] | None]
 """Returns None if an import's service cannot wait, and otherwise the links whose slowness holds it back."""
 
 
+class Futile(frozenset[str]):
+    """The judge's result for a change that would only spread failing calls over more failing peers."""
+
+    __slots__ = ()
+
+
 class Lag(Enum):
     """Whether an import is out of date, and whether its update may wait."""
 

@@ -13,14 +13,15 @@ For example, west and north each have two Pods of a service, and this cluster ha
 | west becomes stable, and already has its calls        | in its turn         |
 | both die                                              | at once             |
 | both fail because their gateways are short of CPU     | in its turn         |
+| the same, and north had already lost its calls        | after a while       |
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.imports.waiting_imports import ImportKey, WaitingImports
+from peerd.derive.imports.waiting_imports import Futile, ImportKey, WaitingImports
 from peerd.derive.incremental.tables import Context, Glance
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.backends import by_health
@@ -93,18 +94,20 @@ class Urgencies:
         self._names.offers.listen(follow_import)
         self._routing.backends.blocked.listen(follow_import)
 
-    def _of(self, key: ImportKey) -> set[str] | None:
+    def _of(self, key: ImportKey) -> Collection[str] | None:
         """Return the links that the change of an import's names concerns, or None if one cannot wait."""
         imported, names, links = self._names.imports.values.get(key), self._names, set[str]()
         if imported is None or imported.service.protection.routed_hosts:
             return None
+        is_futile = False
         for host in names.all_keys(self._ctx, imported, names.taken_over.values.get(key)):
             if (called := self._of_name(key[1], host)) is None:
                 return None
-            links |= called
-        return links
+            links.update(called)
+            is_futile |= isinstance(called, Futile)
+        return Futile(links) if is_futile else links
 
-    def _of_name(self, service: str, key: str) -> set[str] | None:
+    def _of_name(self, service: str, key: str) -> Collection[str] | None:
         ctx, routing, accepted = self._ctx, self._routing, self._names.accepted
         if len(ctx.find(self._names.definitions, key)) > MOST_COMPARED_CLUSTERS:
             return None
@@ -113,21 +116,23 @@ class Urgencies:
         imports = self._names.imports_of(ctx, key)
         old, new = self._peers(imports, key), self._peers([accepted.newest(to) for to in imports], key)
         name = assignment.name if (assignment := self._assignments.get(key)) else None
-        if name and name.has_entries and any(_is_worse(to, old.get(link, to)) for link, to in new.items()):
-            return None  # WorkloadEntries must follow a failure at once
         ours = _Ours(
             routing.local_pods(ctx, service, key),
             routing.min_ready(ctx, key),
             self._tables.exports.table.values.get(service),
             name is not None and any(rule.areas for rule in name.traffic_rules or name.attached_rules),
         )
-        slow = self._slow_gateways()
+        slow, was_called, called = self._slow_gateways(), _called(old, ours), _called(new, ours)
+        is_futile = was_called < called and _fault(old, ours) < _FAILING <= _fault(new, ours)
+        has_failure = not is_futile and any(_is_worse(to, old.get(link, to)) for link, to in new.items())
+        if has_failure and name and name.has_entries:
+            return None  # WorkloadEntries must follow a failure at once
         for links in self._callable(service, key, {**old, **new}):
             before, after = ({link: to for link, to in each.items() if link in links} for each in (old, new))
             if _cannot_wait(before, after, ours, slow):
                 return None
-        called = _called(new, ours)
-        return set(new) if called == _called(old, ours) else called  # a slow peer's reason soon changes again
+        # A slow peer's reason soon changes again.
+        return Futile(called) if is_futile else set(new) if called == was_called else called
 
     def _peers(self, imports: list[Import], key: str) -> _Peers:
         """Return those of the *imports* that can get calls by the name *key*, if their health allows."""

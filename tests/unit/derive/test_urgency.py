@@ -6,6 +6,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from peerd.derive.imports.waiting_imports import Futile
 from peerd.derive.world import World
 from peerd.model.changes import PeerChange
 from peerd.model.federation import Freshness
@@ -75,6 +76,15 @@ def test_a_name_without_a_path_is_derived_at_once_unless_gateways_are_slow_and_t
     mesh.probed("north", FAILING)
     assert bool(mesh.east.world.waiting.services) == bool(slow)
     assert {each.reason for each in mesh.shown().clusters} == {Reason.UNREACHABLE}
+
+
+@pytest.mark.parametrize(("slow", "called"), [((), {"north", "west"}), ({WEST, NORTH}, {"west"})])
+def test_calls_do_not_hurry_from_a_slow_peer_that_has_just_failed_to_one_that_failed_before(slow, called):
+    mesh = paced(slow)
+    mesh.probed("north", FAILING)
+    mesh.probed("west", FAILING)
+    assert percent(mesh).keys() == called
+    assert [type(links) for links in mesh.east.world.waiting.services.values()] == [Futile] * bool(slow)
 
 
 @pytest.mark.parametrize(("ports", "at_once"), [((80,), False), ((80, 9000), True)])
