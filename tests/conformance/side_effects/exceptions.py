@@ -12,12 +12,14 @@ ALL = 100
 
 def whole_pods(law: int, pair: Pair) -> float:
     """Istio gives each Pod the weight 1. So a partial drain leaves whole Pods out, perhaps all."""
+    if not pair.before.is_addon:
+        return 0
     drained = {key for setup in pair.setups for key, to in setup.peers.items() if 0 < to.drain < 100}
     # On our network, the Pods that have only other ports are rounded together with the main ones.
     has_workers = any(
         to.flat and key in drained and not to.has_even_pods for key, to in pair.after.peers.items()
     )
-    if not {1: has_workers and pair.before.is_addon, 2: drained, 3: drained, 6: pair.at in drained}.get(law):
+    if not {1: has_workers, 2: drained, 3: drained, 6: pair.at in drained}.get(law):
         return 0
     among_pods = 0 if law == 3 else pair.moved - pair.moved_between_clusters
     return max(pair.old.busiest, pair.new.busiest) + among_pods
