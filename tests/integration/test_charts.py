@@ -291,6 +291,7 @@ def test_the_schema_lists_options_without_a_chart_value_as_settings():
                             "gateways.namespaces",
                             "imports.existingClaim",
                             "inventories",
+                            "priorityClassName",
                         )
                     }
                 ),
@@ -298,6 +299,7 @@ def test_the_schema_lists_options_without_a_chart_value_as_settings():
             )
         )
     )
+    own.add("global_names_if_new")  # the chart passes it as a variable, which an older image ignores
     own |= set(
         arguments(template("peerd", with_values({"mode": "addon", "size": "xlarge"}), namespace=SYSTEM))
     )

@@ -16,10 +16,11 @@ from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import Values, releases
 from peerd.operate.install.running_istio import argument
 from peerd.operate.join import access, linking
+from peerd.operate.join.choices import INTERNAL, without_internal_marks
 from peerd.operate.join.live import Live
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import GATEWAY as GATEWAY_VALUES
-from peerd.operate.join.values import map_at, value_at, with_value
+from peerd.operate.join.values import given, map_at, value_at, with_value
 from peerd.operate.plan.tools import GATEWAYS, Tools, ask
 from peerd.operate.trees import Tree, key_of
 
@@ -37,6 +38,8 @@ async def check_limits(plan: Plan, site: Site, live: Live, after: Values) -> Non
     if live.service:
         is_new = bool(access.limits_lacking(live.service, after))
     else:
+        if not (site.options.internal or INTERNAL.read(given(site) or {})):
+            after = without_internal_marks(after)  # the default of a new gateway is no wish for the others
         is_new = map_at(live.values, GATEWAY_VALUES) != map_at(after, GATEWAY_VALUES)
     for gateway in await _other_gateways(site, live):
         metadata = gateway["metadata"]

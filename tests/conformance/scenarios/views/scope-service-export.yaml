@@ -154,7 +154,7 @@ a label on the Service wins:
         - reviews-0
     told:
       ServiceExport/shop/reviews:
-      - the Service has the label solo.io/service-scope=cluster, which wins
+      - the Service has the label solo.io/service-scope=cluster or istio.io/global=false, which wins
   east:
     services:
       shop/reviews.shop.mesh.internal:
