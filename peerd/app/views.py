@@ -18,12 +18,13 @@ from peerd.observe.config_dump import config_dump
 from peerd.observe.debug import Snapshot
 from peerd.observe.differences import differences_page
 from peerd.observe.flows import traffic_page
-from peerd.observe.http import Answer, HttpServer, Query, QueryError
+from peerd.observe.http import Answer, HttpServer, Query
 from peerd.observe.mesh import mesh_page
 from peerd.observe.metrics import render_metrics
 from peerd.observe.names import names_page
 from peerd.observe.page.pages import Pages
 from peerd.observe.services import services_page
+from peerd.publish.status_publisher import StatusPublisher
 from peerd.transport.address import split_address
 from peerd.transport.tasks import run_in_turns
 
@@ -61,6 +62,7 @@ class Views:
     async def serve(self, address: str, access: DebugAccess, flag: str = "--http-addr") -> str:
         """Listen on *address*. Return the bound address, or raise a ConfigError that names *flag*."""
         host, port = split_address(address)
+        own = self._peerd.own_cluster  # None without an API server
         server = HttpServer(
             host,
             port,
@@ -70,11 +72,8 @@ class Views:
             views={name: partial(self._debug_page, view) for name, view in _VIEWS.items() if name}
             | {"config_dump": self._config_dump, "names": self._names_page, "call": self._call_page}
             | {"differences": lambda _query: asyncio.to_thread(differences_page, self._names)}
-            | {
-                "probe": self._peerd.dials.page,
-                "traffic": self._traffic_page,
-                "services": self._services_page,
-            },
+            | {"probe": self._peerd.dials.page, "traffic": self._traffic_page}
+            | ({"services": partial(self._services_page, own.publishing.statuses)} if own else {}),
             authorise=access,
         )
         try:
@@ -111,13 +110,10 @@ class Views:
     async def _names_page(self, query: Query) -> object:
         return await asyncio.to_thread(names_page, self._names, query)
 
-    async def _services_page(self, query: Query) -> object:
-        peerd = self._peerd
-        if peerd.own_cluster is None:
-            raise QueryError("this page needs an API server; without one, see /debug/names")
-        statuses, problems = peerd.own_cluster.publishing.statuses, peerd.problems.present()
+    async def _services_page(self, statuses: StatusPublisher, query: Query) -> object:
+        problems = self._peerd.problems.present()
         page = await run_in_turns(services_page(statuses, self._names, problems, query))
-        return {"cluster": peerd.config.cluster_id, **page}
+        return {"cluster": self._peerd.config.cluster_id, **page}
 
     async def _call_page(self, query: Query) -> object:
         return await call_page(await self._snapshot(), self._peerd.store, self._names, query)
