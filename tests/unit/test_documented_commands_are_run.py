@@ -51,6 +51,7 @@ def test_no_block_undoes_its_own_work_if_it_is_pasted_whole():
     """The reader must also get to read what a drain prints before the links go."""
     does = r"peerd (install|join|machine add|multicluster (link|drain)) |helm (install|upgrade) peerd "
     undoes = r"peerd (leave|uninstall|machine remove|multicluster unlink) |helm .*(rollback|uninstall) "
+    undoes += "(?!istiod )"  # a move to mode standalone removes istiod, which it has not installed
     both = [
         (page, heading)
         for page, heading, text in with_commands()

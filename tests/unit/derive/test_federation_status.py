@@ -4,6 +4,7 @@ from peerd.limits import STATUS_NAMES
 from peerd.model.federation import FederatedName
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
+from peerd.model.service_details import Importers
 from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, NAME, east
 
@@ -22,7 +23,9 @@ def test_the_status_names_our_own_export_and_peers():
         service("reviews", GLOBAL), pod("a", "reviews", "10.5.0.1"), remote_gateway("west", "west")
     )
     assert cluster.federation == {
-        NAME: FederatedName("shop/reviews", "reviews.shop.mesh.internal", True, (), 0)
+        NAME: FederatedName(
+            "shop/reviews", "reviews.shop.mesh.internal", True, (), 0, importers=Importers(("*",))
+        )
     }
     cluster.pull("west", exporter("west"))
     assert cluster.federation[NAME].clusters == ("west",)
