@@ -80,6 +80,9 @@ def wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
     lacks, values = f"Deployment {key_of(tree)} lacks flags", _values(manager, wrong)
     if wrong and not keeps_changes(tree):
         return wrong, f"{lacks}, and {manager} would undo a change by hand. Add {values}"
+    # An upgrade of peerd leaves another revision alone, which may be idle.
+    if wrong and site.options.set_flags is None and site.peerd and tree is not site.istio.istiods[0]:
+        return wrong, f"{lacks}. Run the command again with `--set-istiod-flags`, or add {values}"
     if wrong and site.options.set_flags is False:
         return wrong, f"{lacks}. Run the command again without `--no-set-istiod-flags`, or add {values}"
     return wrong, ""

@@ -137,33 +137,33 @@ async def test_a_peer_that_hangs_up_is_told_to_trust_our_root_only_if_it_does_no
 
 
 @pytest.mark.parametrize(
-    ("step", "reason", "expected"),
+    ("step", "cause", "expected"),
     [
-        ("tcp", "Connection refused", "has ready Pods and this port"),
-        ("tcp", "no answer within 5 s", "routes and firewalls"),
-        ("answer", "no answer within 5 s", "west's gateway is overloaded or frozen"),
-        ("answer", "it refuses our certificate (tlsv1 alert unknown ca)", "trust the root of this cluster"),
-        ("answer", "it refuses our certificate (sslv3 alert certificate expired)", "this cluster's CA"),
-        ("answer", "it refuses our certificate (sslv3 alert certificate revoked)", "replace the revoked CA"),
-        ("answer", "it refuses our certificate (sslv3 alert bad certificate)", "the log of west's gateway"),
-        ("answer", "it does not speak HTTP/2", "another program"),
-        ("tls", "its certificate is refused: path length constraint exceeded", "the files of west's CA"),
+        ("tcp", "refused", "has ready Pods and this port"),
+        ("tcp", "timeout", "routes and firewalls"),
+        ("answer", "timeout", "west's gateway is overloaded or frozen"),
+        ("answer", "our-root-unknown", "trust the root of this cluster"),
+        ("answer", "ours-expired", "this cluster's CA"),
+        ("answer", "ours-revoked", "replace the revoked CA"),
+        ("answer", "other", "the log of west's gateway"),
+        ("answer", "wrong-server", "another program"),
+        ("tls", "bad-certificate", "the files of west's CA"),
     ],
 )
-def test_the_other_failures_of_a_gateway(step, reason, expected):
-    assert expected in fix(east_with(data=[dial(DATA, step, reason)]), check=links.data)
+def test_the_other_failures_of_a_gateway(step, cause, expected):
+    assert expected in fix(east_with(data=[dial(DATA, step, "it failed", cause=cause)]), check=links.data)
 
 
 @pytest.mark.parametrize(
-    ("address", "reason", "may_be_private"),
+    ("address", "cause", "may_be_private"),
     [
-        ("10.0.0.7:15008", "no answer within 5 s", True),
-        ("10.0.0.7:15008", "Connection refused", False),
-        ("34.0.0.7:15008", "no answer within 5 s", False),
+        ("10.0.0.7:15008", dialling.Cause.TIMEOUT, True),
+        ("10.0.0.7:15008", dialling.Cause.REFUSED, False),
+        ("34.0.0.7:15008", dialling.Cause.TIMEOUT, False),
     ],
 )
-def test_silence_at_a_private_address_names_the_choice_of_a_public_one(address, reason, may_be_private):
-    advice = fix(east_with(data=[dial(address, "tcp", reason)]), check=links.data)
+def test_silence_at_a_private_address_names_the_choice_of_a_public_one(address, cause, may_be_private):
+    advice = fix(east_with(data=[dial(address, "tcp", cause, cause=cause)]), check=links.data)
     assert ("--no-internal-load-balancer" in advice) == may_be_private
 
 

@@ -140,13 +140,13 @@ def test_an_image_of_another_release_is_named_and_a_too_old_one_refused(meshes, 
 
 def test_what_holds_for_all_clusters_is_said_once(meshes):
     apart(meshes)
-    error = refusal(meshes, "join --contexts east,west --image peerd:1")
+    error = refusal(meshes, f"{JOIN} --no-set-istiod-flags")
     assert (error.count("lacks flags"), "east, west: Deployment" in error) == (1, True)
     output = succeed(meshes, f"{JOIN} --local-hop --dry-run")
     for text in (
         "istiod 1.30.3 in",
         "Warnings about Istio",
-        "INTERNET",
+        "--internal-load-balancer",
         "twice the CPU",
         "has the flags too",
     ):

@@ -15,7 +15,7 @@ from peerd.publish.link_manifests import gateway, listeners
 from tests.promises.samples import V0_2, V0_8, V0_9, V0_12, contains
 from tests.support import helm
 from tests.support.fakes.running_istio import SYSTEM, Meshes
-from tests.unit.operate.joining import ARGO, FLUX, JOIN, apart, helm_values, refusal, succeed
+from tests.unit.operate.joining import ARGO, FLUX, JOIN, apart, helm_values, join_as_before, refusal, succeed
 
 CENTRAL = f"{ARGO} --destination east=prod-east --destination west=in-cluster"
 TOOLS = {"flux": FLUX, "argocd": ARGO}
@@ -24,11 +24,11 @@ OF_JOIN = {"ProxyConfig": "peerd-join", "Gateway": "west"}
 
 @pytest.fixture
 def meshes(monkeypatch, tmp_path):
-    """East and west, which are linked."""
+    """East and west, which an earlier release has linked."""
     monkeypatch.chdir(tmp_path)
     meshes = Meshes(monkeypatch)
     apart(meshes)
-    succeed(meshes, JOIN)
+    join_as_before(meshes, JOIN)
     return meshes
 
 

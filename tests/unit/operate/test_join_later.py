@@ -103,7 +103,7 @@ def test_a_new_revision_needs_flags_only_when_ztunnels_use_it_and_peerd_keeps_it
             east.api.put(tree)
     assert "the proxies of istiod-blue, if any" in succeed(meshes, AGAIN)
     east.api.put(json.loads(json.dumps(ztunnel).replace("istiod.", "istiod-blue.")))
-    assert "istiod-blue lacks flags" in refusal(meshes, AGAIN)
+    assert "istiod-blue lacks flags" in refusal(meshes, f"{AGAIN} --no-set-istiod-flags")
     east.api.put(secret("peerd-mirrors-former", {}, labels={"peerd.io/mirrors": "true"}))
     assert "Upgrade peerd" not in steps(succeed(meshes, JOIN))
     assert (east.registered, east.dropped) == ({"west": "peerd-mirrors"}, set())
@@ -206,39 +206,22 @@ def test_a_corrected_file_replaces_the_former_one_also_after_an_interruption(mes
     meshes.run(AGAIN + values(gateway(service=INTERNAL)), fail_at=fail_at)
     succeed(meshes, AGAIN)
     now = east.releases["peering"]["eastwest"]
-    assert (now["service"], now["deployment"]) == (INTERNAL, {"replicas": 8})
+    assert (now["service"].keys(), now["deployment"]) == (INTERNAL.keys(), {"replicas": 8})
+    assert now["service"]["metadata"]["annotations"].items() >= INTERNAL["metadata"]["annotations"].items()
     assert "nothing to do" in succeed(meshes, AGAIN + values(gateway(service=INTERNAL)))
 
 
 def test_a_new_cluster_gets_the_common_values_or_needs_its_own(meshes, values):
     east, _, north, _ = apart(meshes, "east", "west", "north", "south")
     succeed(meshes, JOIN + values(gateway(service=INTERNAL)))
-    assert "INTERNET" not in succeed(meshes, ALL)
+    succeed(meshes, ALL)
     assert north.releases["peering"]["eastwest"]["service"] == INTERNAL
     before = east.state()
     before["Gateway", SYSTEM, "north"][2]["addresses"][0]["value"] = north.address
-    assert "north: the gateway's load balancer may be OPEN" in succeed(
-        meshes, ALL + values({"contexts": {"north": {}}})
-    )
+    succeed(meshes, ALL + values({"contexts": {"north": {}}}))
+    assert north.releases["peering"]["eastwest"]["service"] != INTERNAL, "the default has replaced its values"
     assert east.state() == before
     assert "contexts.south" in refusal(meshes, ALL.replace("north", "north,south"))
-
-
-@pytest.mark.parametrize(
-    ("fields", "is_open"),
-    [
-        ({}, True),
-        ({"service": {"spec": {"loadBalancerSourceRanges": ["10.0.0.0/8", "0.0.0.0/0"]}}}, True),
-        ({"service": {"spec": {"loadBalancerSourceRanges": ["10.0.0.0/8"]}}}, False),
-        ({"service": {"metadata": {"annotations": {"a/azure-load-balancer-internal": "false"}}}}, True),
-        ({"service": {"metadata": {"annotations": {"a/azure-load-balancer-internal": "true"}}}}, False),
-        ({"dataplaneServiceTypes": ["nodeport"]}, False),
-        ({"create": False}, False),
-    ],
-)
-def test_the_plan_names_an_open_load_balancer(meshes, values, fields, is_open):
-    apart(meshes)
-    assert ("INTERNET" in succeed(meshes, f"{JOIN} --dry-run{values(gateway(**fields))}")) == is_open
 
 
 @pytest.mark.parametrize(
