@@ -2,6 +2,7 @@
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from peerd.app import components
 from peerd.derive.exports import flat_exports
@@ -13,6 +14,7 @@ from peerd.gateway.envoy_xds import Gateways
 from peerd.model.federation import Freshness
 from peerd.model.gateway_config import GatewayCluster
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE
+from peerd.model.routing import CallShare
 from peerd.peering import dialer
 from peerd.peering.core import importer, validation
 from peerd.peering.core.heartbeat import HeartbeatClient, HeartbeatRules
@@ -66,7 +68,11 @@ def probes_are_slow(patch):
 
 @breaks(LAST_PATH, in_scenario=calls.all_blocked)
 def a_failing_cluster_is_always_dropped(patch):
-    patch.setattr(routing.Routing, "_has_better", lambda *_: True)
+    def without_last_paths(routes, *args):
+        found = (routes(*args) or {}).items()
+        return {key: replace(to, route=CallShare(share=0)) if to.route.last else to for key, to in found}
+
+    wrap(patch, routing.Routing, "_routes", without_last_paths)
 
 
 @breaks(HEALTHY_PATHS, LIVENESS, in_scenario=calls.blocked_port)
