@@ -6,12 +6,14 @@ import time
 import pytest
 import yaml
 
+from peerd import limits
 from peerd.gateway.envoy_routes import NOT_CHOSEN, ROUTE_NAME
 from peerd.identity import ca_create, ca_rotate
 from peerd.identity.ca_bundle import load_bundle
 from peerd.model.keys import CLUSTER, IMPORTERS, ISSUER, LINKED_FROM
 from peerd.model.resource import ROUTE
 from peerd.peering.core.session import PeerState
+from peerd.peering.renewals import linked_clusters
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import manifests
 from tests.support.rigs.ports import unused_ports
@@ -179,6 +181,15 @@ async def test_a_hand_written_one_way_link_outlasts_the_first_link_of_the_cluste
     assert overview["linkedFrom"] == [{"cluster": "east", "issuer": mesh.key("east")}]
     mesh.annotate(LINKED_FROM, "none")
     await is_refused(east)
+    await mesh.admits("north")
+
+
+async def test_a_caller_beyond_the_limit_is_not_remembered(mesh, monkeypatch):
+    monkeypatch.setattr(linked_clusters, "REMEMBERED_CALLERS", limits.REMEMBERED_CALLERS._replace(value=0))
+    mesh.link(mesh.east, mesh.west)
+    await mesh.start(mesh.west, mesh.east)
+    await imports(mesh.east)
+    mesh.link(mesh.west, mesh.north, "pinned")
     await mesh.admits("north")
 
 

@@ -17,6 +17,7 @@ import msgspec
 from peerd.app.kube import join
 from peerd.app.parts import Parts
 from peerd.kube.base import ApiUnreachableError, Response
+from peerd.kube.resources import ISSUERS_CONFIG_MAP
 from peerd.model.resource import ADDRESS
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.protobuf import decode_frame
@@ -230,7 +231,13 @@ class Rig:
         lease = self.server.storage.get("leases.coordination.k8s.io", ("istio-system", "peerd"))
         holder = "" if lease is None else lease["spec"]["holderIdentity"]
         own = None if replica.built is None else replica.built.own_cluster.publishing
-        if own is not None and own.lease.identity != holder and self.loop.time() > self.unsettled:
+        is_shared = path.endswith(f"/{ISSUERS_CONFIG_MAP}")  # each replica merges the CAs that it has met
+        if (
+            own is not None
+            and own.lease.identity != holder
+            and self.loop.time() > self.unsettled
+            and not is_shared
+        ):
             self._violation(f"{replica.name} wrote {path}, but the lease holder is {holder}")
         if "(stale)" in answer.body.decode(errors="replace"):
             self._violation(f"{path} wrongly reports a cluster as stale")

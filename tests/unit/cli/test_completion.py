@@ -13,7 +13,7 @@ from peerd.cli.main import completion, main
     [
         ("peerd ser", "plain,serve"),
         ("peerd serve --cluster-i", "plain,--cluster-id"),
-        ("peerd serve --mode bes", "plain,beside"),
+        ("peerd serve --mode add", "plain,addon"),
         ("peerd serve --ca-dir ", "file,"),
         ("peerd serve --config ", "file,"),
         ("peerd certs verify ", "dir,"),

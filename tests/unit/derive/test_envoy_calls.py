@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.model.changes import IstiodChange, ObjectChange
 from peerd.model.kube.attached import ALL_UNREADABLE, Attached
-from peerd.model.mode import RunMode
 from tests.support.builders import attached
 from tests.support.builders.istiod import deployment, read
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
@@ -83,7 +82,7 @@ def test_a_mesh_configuration_that_peerd_does_not_read_may_name_any_host():
     variables = installed_flags() | {"SHARED_MESH_CONFIG": "common"}
     istiod = deployment(*({"name": name, "value": value} for name, value in variables.items()))
     mesh = mesh_of()
-    mesh.east.apply([IstiodChange(read(istiod, mode=RunMode.ADDON))])
+    mesh.east.apply([IstiodChange(read(istiod))])
     assert entries(mesh) == ["north", "west"]
 
 

@@ -98,7 +98,8 @@ def test_a_slip_gets_its_correction_and_no_advice_to_lift_the_guard(data, meant)
     [
         ("spec: [", "deployment: is not valid YAML"),
         ("a: &a [*a]", "deployment: has aliases that expand"),
-        ("[" * 30_000, "deployment: has more than 100 levels of maps and lists"),
+        ("[" * 500, "deployment: has more than 100 levels of maps and lists"),
+        ("[" * 30_000, "deployment: is not valid YAML: .* exceeded maximum nesting depth"),
         ("metadata: {annotations: {on: x}}", "put names in quotes"),
         ("? [a, b]\n: c", "is not valid YAML"),
         ("!!python/object:os.system x", "is not valid YAML"),

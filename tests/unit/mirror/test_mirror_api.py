@@ -29,7 +29,9 @@ def pods(*names, record=POD, cluster="west"):
 class Replica:
     async def start(self, *names, **knowledge):
         self.store, self.knowledge, self.began = store.MirrorStore(), PeerSyncState(**knowledge), []
-        self.api = api.MirrorApi("127.0.0.1:0", self.store, lambda _: self.knowledge, self.began.append)
+        self.api = api.MirrorApi(
+            "127.0.0.1:0", self.store, lambda _: self.knowledge, lambda *told: self.began.append(told)
+        )
         credentials = new_credentials(f"https://{await self.api.start()}", "", time.time())
         self.api.accept([credentials])
         self.config = kubeconfig(SecretEntry("west", "west", credentials))

@@ -65,7 +65,7 @@ def test_an_interrupted_upgrade_is_finished_without_a_new_link(meshes, again):
     [
         STAR,
         "join --contexts one,two",
-        "join --contexts one,two --image peerd:2 --set-istiod-flags",
+        "join --contexts one,two --image peerd:2",
         f"{STAR} --image peerd:3 --link-joined",
     ],
 )

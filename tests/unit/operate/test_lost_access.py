@@ -72,6 +72,7 @@ def _pages(monkeypatch):
         ({"linked_from": ()}, {}),
     ],
 )
+@pytest.mark.provokes("UpgradeRefusesCluster")
 async def test_the_callers_without_a_link_back_are_found_by_their_links_and_their_streams(west, losing):
     """North's link is down, and south is not named."""
     called = Cluster("west", **{"links": ["east"], "connected": ["east", "south"]} | west)
