@@ -252,7 +252,7 @@ class Federation:
         dialer, exports = Dialer(shared), ExportAnnouncer(service.commit, parts.clock, self._renewal_counts)
         self._connections = _Connections(dialer, authorizer, service, exports)
         if self._linked is not None:
-            self._linked.redial = dialer.retry_now
+            self._linked.redial = dialer.check_ca
         service.commit_info(info)
         unsent: dict[str, Any] = {field: tuple(changes.items()) for field, changes in self._unsent.items()}
         self._connections.export(Commit(0, **unsent))

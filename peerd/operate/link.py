@@ -1,6 +1,5 @@
 """Link clusters: write Gateways of class `istio-remote`, and wait until the peers are connected."""
 
-import time
 from collections.abc import Callable, Sequence
 from itertools import product
 
@@ -17,11 +16,13 @@ from peerd.operate import card_links, gateway_needs, linked_from, manifests
 from peerd.operate.apply import owner_of, plan_gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
+from peerd.operate.control_plane import running_replicas
 from peerd.operate.describe import describe
 from peerd.operate.errors import Attempt, NotDoneError, errors_of
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Link, Side, problem_of, read_sides
-from peerd.operate.pins import followed, plan_new_pin
+from peerd.operate.pages import PEERS
+from peerd.operate.pins import plan_new_pin
 from peerd.operate.plan.steps import Step, Wait
 from peerd.operate.trees import NAMESPACE, Tree, annotation, conditions, key_of
 from peerd.operate.trust import (
@@ -66,7 +67,7 @@ class PlannedLink(Record, frozen=True):
     `additions` are the trust domains that either cluster must list first. `summary` says what the link
     trusts, if that comes from a file. `replaced` are the links to that cluster in other namespaces, which
     link_moves.py deletes once this one works. `far_side` is the cluster of `card`, if we have access to it.
-    `keeps_cas` says that the link stays pinned as it is.
+    `keeps_cas` says that the CAs to which a pin has moved go on counting.
     """
 
     side: Side
@@ -139,6 +140,7 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     pin = wanted.pin or any(
         ISSUER.name in (each.tree["metadata"].get("annotations") or {}) for each in touched
     )
+    keeps_cas = kept is not None or not (pin or is_forced)  # a first pin has no former CAs to end
     pin |= kept is None and forms.fits(forms.SHA256, card.certificates.issuer)
     summary = []
     if card in wanted.cards:
@@ -166,7 +168,7 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     ):
         needed += gateway_needs.rights(side.overview, namespace)  # or peerd would not trust that namespace
     trees = (*needed, gateway)
-    facts = far_side, kept is not None, card in wanted.cards
+    facts = far_side, keeps_cas, card in wanted.cards
     return PlannedLink(side, card, trees, additions, tuple(summary), replaced, *facts)
 
 
@@ -177,8 +179,13 @@ async def _kept_pin(side: Side, card: Card, link: Link) -> str | None:
     """
     if not link.pin and owner_of(link.tree):
         return ""
-    cas = (await followed(side.cluster, side.overview.system_namespace, link)).accepted(time.time())
-    return link.pin if card.certificates.issuer in cas and len(cas) > 1 else None
+    # An operator may read this page, but perhaps not the ConfigMap with the pins.
+    rows = await PEERS.read(side.cluster, (await running_replicas(side.cluster))[0])
+    cas = {
+        ca for row in rows if row.gateway == link.key for ca in (*row.pinned_issuers, *row.admitted_issuers)
+    }
+    issuer = card.certificates.issuer
+    return link.pin if issuer in cas and (len(cas) > 1 or issuer == link.pin) else None
 
 
 def _has_domain_of_its_name(side: Side) -> bool:

@@ -15,6 +15,8 @@ from peerd.transport.tasks import Slice, cancel_all
 
 log = structlog.get_logger(__name__)
 
+_CHECK_CA_SECONDS = 60.0
+
 _AGEING = frozenset({PeerState.CONNECTING, PeerState.STALE, PeerState.REFUSED})
 """In these states there is no connection, and imports can become stale or expire."""
 
@@ -30,6 +32,7 @@ class Dialer:
         self._links: dict[ObjectKey, PeerLink] = {}
         self._tasks: dict[ObjectKey, asyncio.Task[None]] = {}
         self._stopping: set[asyncio.Task[None]] = set()
+        self._next_check: dict[ObjectKey, float] = {}  # see `check_ca`
         self._unlinking: set[ObjectKey] = set()
         self._withdrawing: dict[ObjectKey, asyncio.Task[None]] = {}
         self._background: list[asyncio.Task[None]] = []
@@ -47,6 +50,7 @@ class Dialer:
             if remote is None:
                 self._unlinking.discard(key)
                 self._remotes.pop(key, None)
+                self._next_check.pop(key, None)
                 self._stop(key)
                 self._table.drop(key)
                 continue
@@ -90,9 +94,29 @@ class Dialer:
     def reconnect(self) -> None:
         for key in list(self._links):
             if self._table.state(key) is not PeerState.SELF:
-                self._stop(key)
-                self._table.fire(key, PeerEvent.CHANGED)
-                self._dial(self._remotes[key])
+                self._restart(key)
+
+    def check_ca(self, cluster: str) -> None:
+        """Let the links without a pin that may lead to *cluster* see which CA answers at their addresses now.
+
+        Any control plane can claim an id, so a working link is interrupted only rarely.
+        """
+        now = self.parts.clock.monotonic()
+        for key, link in tuple(self._links.items()):
+            remote = self._remotes[key]
+            if remote.issuer or remote.cluster not in {cluster, ""}:
+                continue
+            row = self._table.row(key)
+            if row is None or not row.connected:
+                link.retry_now()
+            elif row.cluster == cluster and now >= self._next_check.get(key, now):
+                self._next_check[key] = now + _CHECK_CA_SECONDS
+                self._restart(key)
+
+    def _restart(self, key: ObjectKey) -> None:
+        self._stop(key)
+        self._table.fire(key, PeerEvent.CHANGED)
+        self._dial(self._remotes[key])
 
     def retry_now(self, cluster: str) -> None:
         """Dial *cluster* at once. It has just connected to us, so it is probably reachable."""

@@ -329,6 +329,7 @@ async def test_gateway_behind_node_ports_is_linked_by_nodes_and_ports(pair, tmp_
     gateway = yaml.safe_load(card)["gateway"]
     assert (gateway["dataPort"], gateway["controlPort"]) == (ports[15008], ports[15012])
     control, data = Balancer([west.peer_port]), Balancer([west.gateway_port])
+    annotate(west, IMPORTERS, "*")  # it does not link back
     try:
         await control.start(port=ports[15012])
         await data.start(port=ports[15008])

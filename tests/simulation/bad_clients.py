@@ -160,6 +160,10 @@ BAD_CLIENTS = (
 )
 
 
+def _admits_no_stranger(replica):
+    return replica.peerd is not None and replica.peerd.federation.importers != ("*",)
+
+
 async def visit(client, replica, random, host):
     """Run a bad client against *replica*. Raise a Violation if its stream ends with a wrong status.
 
@@ -169,7 +173,7 @@ async def visit(client, replica, random, host):
     host.certificate = PeerCertificate((client.identity,), f"{random.getrandbits(64):x}", EPOCH + 1e9)
     channel = SimChannel(host, f"{replica.name}:{client.port}")
     hello = Hello(host.name, host.name, "", "none").metadata() if client.metadata is None else client.metadata
-    status, acted = None, False
+    status, acted, was_closed = None, False, _admits_no_stranger(replica)
     try:
         async with asyncio.timeout(client.within):
             stream = await channel.open(client.method, hello if client.port == PEER_PORT else None)
@@ -187,6 +191,9 @@ async def visit(client, replica, random, host):
     undisturbed = max(replica.disturbed_at, replica.ready_at, replica.cluster.placed_at) < began
     if not (replica.running and undisturbed):
         return False
+    is_stranger = client.port == PEER_PORT and (was_closed or _admits_no_stranger(replica))
+    if is_stranger and status is StatusCode.PERMISSION_DENIED:
+        return True
     if status is not client.status or (status is None and not acted):
         expected, actual = ("no end" if code is None else code.name for code in (client.status, status))
         problem = f"{client.name}: expected {expected} from {replica.name}, but got {actual}"

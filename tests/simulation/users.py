@@ -142,9 +142,9 @@ class Users:
             if links[cluster] and any(
                 cluster in links[each] for each in self.clusters.keys() - links[cluster]
             ):
-                self._admit_everybody(cluster)
+                self.admit_everybody(cluster)
 
-    def _admit_everybody(self, cluster):
+    def admit_everybody(self, cluster):
         if cluster not in self._admit_all:
             self._admit_all.add(cluster)
             self.note(cluster, "it admits every cluster")
@@ -152,7 +152,7 @@ class Users:
 
     def unlink(self, viewer, peer):
         self.note(viewer, f"unlink {peer}")
-        self._admit_everybody(viewer)
+        self.admit_everybody(viewer)
         self.truth.links[viewer].discard(peer)
         self.clusters[viewer].apply(objects.gone("Gateway", "istio-system", gateway_key(peer).name))
         self.truth.touch_peer(viewer, peer, self.loop.time())
@@ -188,7 +188,7 @@ class Users:
         With *says_so*, the Gateway's labels name *viewer* too.
         """
         self.mirrors[viewer] = peer, says_so
-        self._admit_everybody(viewer)
+        self.admit_everybody(viewer)
         note = f"its Gateway to {peer} leads to itself{', and says so' if says_so else ''}"
         self._edit_gateway(viewer, peer, note)
 

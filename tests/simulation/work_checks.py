@@ -107,6 +107,12 @@ class WorkChecks(Checks):
         federation, log = peerd.federation, peerd.federation._journal._log
         dialled = {}
 
+        def has_another_ca(key):
+            """A link without a pin must see the new CA at its address, or we would refuse that peer."""
+            shown = federation._importer._peers[key].certificate
+            present = {each.cluster.certificate().issuer_key_sha256 for each in self.replicas.values()}
+            return shown is not None and shown.issuer not in present
+
         def see_fire(key, event, error=""):
             connections = federation._connections
             if event in {PeerEvent.OPENED, PeerEvent.CHANGED} and connections is not None:
@@ -115,7 +121,7 @@ class WorkChecks(Checks):
                 before, dialled[key] = dialled.get(key), way
                 if event is PeerEvent.CHANGED:
                     problem = f"{replica.name} dialled {key} again although nothing was edited"
-                    guard(self._check, before != way, problem)
+                    guard(self._check, before != way or has_another_ca(key), problem)
             if event is PeerEvent.OPENED:
                 forget(replica.name, self._removed)
             if event is PeerEvent.REFUSED:

@@ -14,6 +14,7 @@ from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.links import LinkProblem
+from peerd.model.wording import awaits_link_back
 from peerd.operate.check.dial_fixes import fix_of_link, link_command, relink
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
@@ -21,7 +22,7 @@ from peerd.operate.check.findings import Finding, Line, found, line_of, only, su
 from peerd.operate.check.problems import finding_of
 from peerd.operate.check.services import exported
 from peerd.operate.clusters import peerd_command
-from peerd.operate.links import Link
+from peerd.operate.links import Link, problem_of
 from peerd.operate.pages import CONTROL_PLANE, MESH, PEERS, MeshRow, PeerRow
 from peerd.operate.times import moment, seconds_of
 from peerd.operate.trees import Tree, annotation, conditions, key_of
@@ -238,7 +239,10 @@ def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
             fix = link_command(here, other)
             problem = CheckProblem.LinkIsOneWay(back[0].object, "", other.name, here.name, fix)
             reason = f"{here.name} cannot call what {other.name} shares: {some(names)}"
-            yield found(problem, reason=reason, works=f"calls from {other.name} to {here.name}")
+            is_refused = awaits_link_back(problem_of(back[0].tree))
+            yield found(
+                problem, reason=reason, works="" if is_refused else f"calls from {other.name} to {here.name}"
+            )
 
 
 def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:

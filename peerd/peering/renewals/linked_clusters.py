@@ -74,7 +74,7 @@ class LinkedClusters:
         self._sorted: list[KnownCluster] = []
         self._told: Audience | None = None
         self.redial: Callable[[str], None] = lambda _cluster: None
-        """Makes the waiting links to a cluster dial now."""
+        """Makes the links to a cluster that have no pin dial again."""
         pins.changed = self._records_changed
 
     # -- inputs ------------------------------------------------------------------------------------------

@@ -136,6 +136,8 @@ async def _(world):
 
 @scenario("asked for versions", "a peer that is asked for its versions gets nothing more until it sends them")
 async def _(world):
+    world.admit_everybody("east")
+    await world.pass_time(_SOON)
     probe = Probe(world, world.replicas["east"], "owes-versions", peer=True)
     await probe.ask(PEER_INFO, subscribe=("*",))
     await probe.ask(FEDERATED_SERVICE, subscribe=("*",), versions=offer("another", "digest"))
@@ -163,6 +165,8 @@ async def _(world):
 
 @scenario("bad clients", "each bad client gets the expected status, and other clients are not affected")
 async def _(world):
+    world.admit_everybody("east")
+    await world.pass_time(_SOON)
     for number, client in enumerate(BAD_CLIENTS):
         host = Host(world.fabric, f"stranger-{number}")
         judged = await visit(client, world.replicas["east"], Random(number), host)

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from peerd.identity import ca_create
 from peerd.identity.x509_builder import Issuer
 from peerd.model.diagnostic import Level
+from peerd.model.keys import IMPORTERS
 from peerd.operate.check.findings import Finding
 from peerd.operate.check.report import Report
 from tests.support.builders.kube_objects import SYSTEM, kube_object, pod
@@ -197,12 +198,19 @@ async def no_lease(pair: CheckedPair) -> AsyncIterator[None]:
 async def one_way(pair: CheckedPair) -> AsyncIterator[None]:
     """West has no link to east, although east links to west and shares a service."""
     tree = pair.west.gateway(pair.east)
+
+    def admit(importers: str | None) -> None:
+        changes = {"metadata": {"annotations": {IMPORTERS.name: importers}}}
+        pair.west.api.admin.patch(kube_object("Namespace", SYSTEM), changes)
+
+    await asyncio.to_thread(admit, "*")
     await asyncio.to_thread(pair.west.api.admin.delete, tree)
     yield
     advised = kube_object("Gateway", "istio-remote-peer-east", SYSTEM)
     if pair.west.api.admin.get(advised):
         await asyncio.to_thread(pair.west.api.admin.delete, advised)
     await asyncio.to_thread(pair.west.api.admin.create, tree)
+    await asyncio.to_thread(admit, None)
 
 
 def host_names(pair: CheckedPair) -> AbstractAsyncContextManager[None]:

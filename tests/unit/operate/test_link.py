@@ -20,6 +20,18 @@ from tests.support.fakes.fake_objects import FakeObjects
 EMPTY = SimpleNamespace(client=KubeClient(FakeObjects()))
 
 
+@pytest.fixture(autouse=True)
+def _no_link_has_answered(monkeypatch):
+    async def nothing(*_):
+        return []
+
+    async def replicas(_cluster):
+        return [None]
+
+    monkeypatch.setattr("peerd.operate.link.running_replicas", replicas)
+    monkeypatch.setattr("peerd.operate.link.PEERS", SimpleNamespace(read=nothing))
+
+
 def side(**changed):
     return Side(None, overview(**changed), ())
 
@@ -159,3 +171,24 @@ async def test_standalone_clusters_whose_trust_domains_are_their_names_need_no_f
     else:
         with pytest.raises(NotDoneError, match="add --add-trust-domains"):
             await planning
+
+
+@pytest.mark.parametrize("pin", ["", "0" * 64])
+@pytest.mark.parametrize("is_forced", [False, True])
+async def test_a_repeated_link_keeps_the_former_ca_of_the_peer_unless_it_is_forced(
+    monkeypatch, pin, is_forced
+):
+    async def rows(*_):
+        return [
+            SimpleNamespace(
+                gateway="istio-system/west", pinned_issuers=(), admitted_issuers=(ISSUER, "0" * 64)
+            )
+        ]
+
+    monkeypatch.setattr("peerd.operate.link.PEERS", SimpleNamespace(read=rows))
+    key = "peering.peerd.io/issuer-sha256"
+    metadata = {"namespace": "istio-system", "name": "west", "annotations": {key: pin} if pin else {}}
+    link = Link({"metadata": metadata, "spec": {}}, "west")
+    planned = await plan(Side(EMPTY, overview(), (link,)), card(), Wanted(pin=is_forced))
+    written = planned.gateway["metadata"]["annotations"].get(key, "")
+    assert (written, planned.keeps_cas) == ((ISSUER, False) if is_forced else (pin, True))
