@@ -20,14 +20,14 @@ def readers(mesh):
 
 
 async def scatter(mesh):
-    """Break istiod's connections, until it reads each peer's mirror from another replica."""
-    for _ in range(50):
+    """Break istiod's connections, until it reads each mirror from another replica. Return how often."""
+    for breaks in range(1, 51):
         for connection in mesh.fabric.of(mesh.istiod.name):
             connection.drop()
         for _ in range(20):
             await mesh.wait(0.5)
             if len(readers(mesh)) == 2:
-                return
+                return breaks
     pytest.fail("istiod always reached the same replica")
 
 
@@ -85,9 +85,10 @@ async def test_services_keep_an_endpoint_while_one_replica_holds_their_return_ba
 async def test_istiod_comes_to_one_replica_without_missing_an_endpoint_and_with_few_writes():
     async with steady_mesh([IN_PEERS] * 2) as mesh:
         for _ in range(5):
-            await scatter(mesh)
+            breaks = await scatter(mesh)
+            assert mesh.writes().total() <= 6 * breaks
             assert await fewest_served(mesh, 60) == (2, set(PEERS))
             assert len(readers(mesh)) == 1
             writes = mesh.writes()
             assert writes.keys() == {"secrets"}
-            assert writes.total() <= 30
+            assert writes.total() <= 8
