@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[3]
-COMMIT = "83b445df"
+COMMIT, VERSION = "83b445df", "0.12.0"
 
 
 def unpack(directory: Path) -> Path:
