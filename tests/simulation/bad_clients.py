@@ -161,7 +161,11 @@ BAD_CLIENTS = (
 
 
 def _admits_no_stranger(replica):
-    return replica.peerd is not None and replica.peerd.federation.importers != ("*",)
+    """While a first link has not answered, the gateway is still open, but the peer port is not."""
+    if replica.peerd is None:
+        return False
+    linked = replica.peerd.linked
+    return not linked._admits_all and bool(linked._links or not linked._is_open)
 
 
 async def visit(client, replica, random, host):
