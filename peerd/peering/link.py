@@ -339,12 +339,13 @@ class PeerLink:
                 )
             if settled.synced and delivery.type_url == PEER_INFO:
                 self._importer.check_peer(self._key)
-                self._importer.set_barred(self._key, barred=False)
                 self._accepted = True
                 self._entry.set_refused(None)
                 self._importer.histories.answered_control(self._remote, self._answers())
                 if self._last_alive:
                     self._importer.heartbeat(self._key, self._last_alive)
+                # Only now, or a peer that has just answered would be reported as expired once more.
+                self._importer.set_barred(self._key, barred=False)
             if settled.synced and session.in_sync:
                 self._importer.mark_synced(self._key)
                 self._entry.fire(PeerEvent.SYNCED)
