@@ -103,7 +103,7 @@ def _mix(network, meshes, installed):
     there.run(annotate + "web/other")
 
     front = in_the_east.pod("web", "front")
-    in_east.run("kubectl create namespace shop")
+    in_east.run("kubectl create namespace shop\nkubectl label namespace shop istio.io/dataplane-mode=ambient")
     apply(in_east, INGRESS, *(ROUTE.replace("NAME", name) for name in MIXED))
     sidecars = [
         outside.serve(in_the_east, in_east, name, ISTIOCTL, hbone=hbone)
