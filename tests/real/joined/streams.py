@@ -14,6 +14,8 @@ from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import ordinary
 
 DOOR, DENIED = ordinary("door-istio"), "denied"
+REFUSED = ""
+"""The answer if a ztunnel closes the connection."""
 NAMES = {"ordinary name": ordinary, "global name": sample.host}
 CALLER = {"app": "streams"}
 
@@ -30,7 +32,7 @@ class Stream(NamedTuple):
 
     @property
     def answering(self):
-        return {answer.split()[0] for answer in self.answers}
+        return {answer.split()[0] for answer in self.answers - {REFUSED}}
 
     @property
     def has_status(self):

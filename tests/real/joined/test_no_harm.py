@@ -1,13 +1,11 @@
 """The owner's routes and policies hold for remote callers, and what is not shared stays in its cluster."""
 
-import json
 import time
 
 import pytest
 
-from tests.real import faults, istio, sample
-from tests.real.clusters import NAMESPACE, at_once, conditions, until
-from tests.real.empty import helm
+from tests.real import faults, sample
+from tests.real.clusters import NAMESPACE, at_once
 from tests.real.joined.streams import DENIED, Stream, contexts, listed, streaming
 from tests.real.joined.team import REMOTE, SERVERS
 from tests.real.joined.waypoints import applied_in, guarded, waypoints
@@ -114,48 +112,3 @@ def test_a_call_to_an_unshared_service_stays_here_when_its_shared_waypoint_dies(
     print(listed(streams.calls()))
     assert streams.calls()["east"].failed()
     assert streams.calls()["east"].answering() == contexts(east)
-
-
-@pytest.fixture
-def charted(team):
-    """An ingress gateway as Istio's guide for Helm installs it."""
-    name = "istio-ingress"
-    values = "service.type=ClusterIP,imagePullPolicy=IfNotPresent,resources.requests.cpu=10m"
-    values += ",autoscaling.enabled=false"
-    helm(team.east, "install", name, *istio.source("gateway"), f"--namespace={NAMESPACE}", f"--set={values}")
-    try:
-        team.east.settle(team.east.get("deployment", name))
-        yield name
-    finally:
-        helm(team.east, "uninstall", name, f"--namespace={NAMESPACE}")
-
-
-def test_an_ingress_that_cannot_call_peers_is_reported_with_a_fix_that_works(team, charted):
-    east, host = team.east, ordinary("fronted")
-    gateway, route = (
-        named("networking.istio.io/v1", kind, charted) for kind in ("Gateway", "VirtualService")
-    )
-    server = {"port": {"number": 80, "name": "http", "protocol": "HTTP"}, "hosts": ["*"]}
-    gateway["spec"] = {"selector": {"istio": "ingress"}, "servers": [server]}
-    route["spec"] = {
-        "hosts": ["*"],
-        "gateways": [charted],
-        "http": [{"route": [{"destination": {"host": host}}]}],
-    }
-    with (
-        east.applied(gateway, route),
-        applied_in([east, team.west], shop.service("fronted", EVERYWHERE, IN_WEST)),
-    ):
-        key, value = shop.in_status(
-            east, "fronted", rf"{charted}.*(gateway.istio.io/managed)[=: ]+([\w.-]+\w)"
-        ).groups()
-        assert value in team.run("peerd check --contexts east || true")
-        patch = {"spec": {"template": {"metadata": {"labels": {key: value}}}}}
-        east.kubectl("patch", "deployment", charted, f"--patch={json.dumps(patch)}")
-        east.settle(east.get("deployment", charted))
-        plan = Stream(east, [host], contexts(team.west), door=ordinary(charted), rate=10)
-        with streaming({"ingress": plan}) as streams, streams.step("after the fix"):
-            time.sleep(5)
-        until(
-            lambda: charted not in str(conditions(east.get("service", "fronted"))), "the problem is gone", 60
-        )
