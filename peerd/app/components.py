@@ -219,6 +219,7 @@ class Components:
             revocations,
             active=bool(self.config.gateway_addr),
             balances_envoys=self.config.mode.has_istiod,
+            wake=lambda: self.pipeline.submit(()),
         )
 
     def _for_gateways(self, commit: Commit) -> Iterator[ResourceChange]:

@@ -560,8 +560,8 @@ class _Connections:
         for _, importers in commit.importers:
             self.authorizer.set_importers(importers)
             self.service.authorize_again(lambda _cluster, _identity: True)
-        if commit.exports or commit.renewals:
-            self.exports.put(commit.exports, commit.renewals)
+        if commit.exports or commit.renewals or commit.stopping:
+            self.exports.put(commit.exports, commit.renewals, commit.stopping)
         if commit.flat_exports:
             self.service.commit_workloads(commit.flat_exports, same_segment=False)
         if commit.segment_flat_exports:

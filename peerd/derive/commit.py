@@ -50,6 +50,8 @@ class Commit(Record, frozen=True):
     # The services whose callers must renew their connections.
     # These are events, so no later commit removes them.
     renewals: tuple[str, ...] = ()
+    # Likewise, because a Pod stops. Each has the seconds for which that Pod still answers.
+    stopping: tuple[tuple[str, int], ...] = ()
     # Also events, by export and uid: a replica of its waypoint fails its probe (True), or is ready (False).
     busy_waypoints: tuple[tuple[tuple[str, str], bool], ...] = ()
     # Our endpoints of global services, by uid. They are sent to peers on our own network (decision D31).

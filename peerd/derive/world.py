@@ -135,7 +135,7 @@ class World:
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
         given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
         exports = self._export(given)
-        self._departures = Departures(self.engine, given, exports) if settings.mode.has_istiod else None
+        self._departures = Departures(self.engine, given, exports)
         tables = self._route(given, exports)
         self.waiting, self._tables = self.global_services.accepted.waiting, tables
         self._assignments: Mapping[str, LoadAssignment] = {}
@@ -505,8 +505,7 @@ class World:
             taken["diagnostics"] = [
                 (key, each and without_istiod(each)) for key, each in taken["diagnostics"]
             ]
-        if self._departures:
-            taken["renewals"], taken["busy_waypoints"] = self._departures.take()
+        taken["renewals"], taken["stopping"], taken["busy_waypoints"] = self._departures.take()
         info = dict(self._info_changes.take()).get(ONLY)
         changes: dict[str, Any] = {field: tuple(changed) for field, changed in taken.items()}
         return Commit(revision=revision, info=info, network=facts.network, **changes)

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Mapping
 from peerd.derive.commit import Commit
 from peerd.gateway import envoy_bridges, envoy_clusters, envoy_listeners, envoy_routes
 from peerd.gateway.endpoint_views import GatewayPlaces, GatewayViews
+from peerd.gateway.new_pods import NewPods
 from peerd.gateway.open_tunnels import WaypointRuleParts, WithdrawnNames, encode_rules
 from peerd.gateway.revocations import Revocations
 from peerd.identity.authentication import Authenticate, by_certificate, chain
@@ -89,6 +90,7 @@ class Gateways:
         balances_envoys: whether the tunnels of peers' Envoys prefer the Pod that has the fewest.
         trust_domain: returns our trust domain; gateways of other trust domains are not served.
         revocations: knows which certificates the gateways refuse.
+        wake: asks for another commit, which may be empty.
     """
 
     def __init__(
@@ -98,7 +100,9 @@ class Gateways:
         *,
         active: bool,
         balances_envoys: bool = False,
+        wake: Callable[[], None] = lambda: None,
     ) -> None:
+        self._new_pods = NewPods(wake)
         self._balances_envoys = balances_envoys
         self._active = active
         self._trust_domain = trust_domain
@@ -157,7 +161,7 @@ class Gateways:
             )
             if self._balances_envoys:
                 yield from envoy_clusters.copy_for_envoys(name, cluster)
-        for name, members in commit.gateway_endpoints:
+        for name, members in self._new_pods.changes(commit.gateway_endpoints):
             self._views.put(name, members)
             yield ResourceChange(
                 ENDPOINT, name, None if members is None else envoy_clusters.encode_endpoints(members)

@@ -348,6 +348,8 @@ class Trust(Record, frozen=True):
 
 SUCCESSION_CAPABILITY = "succession"
 """A cluster lists this capability if it proves its own renewed CAs, and follows those of its peers."""
+ENVOYS_CAPABILITY = "envoys"
+"""A cluster lists this capability if its Envoys call peers, and so follow `renewed_parts`."""
 SUSPECTS_CAPABILITY = "suspects"
 """A cluster lists this capability while it sets `suspect` for the failed tunnels of all its gateways."""
 UNREAD_CAPABILITY = "unread-gateway"

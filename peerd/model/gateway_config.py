@@ -209,6 +209,7 @@ class GatewayEndpoints(Record, frozen=True):
     ports: tuple[int, ...] = ()
     bridge: str = ""  # the name of the GatewayBridge that takes the calls instead of `places`
     of_waypoint: bool = False
+    has_named_port: bool = False  # the Pods' ztunnels must look up a `targetPort` (gateway/new_pods.py)
 
 
 class GatewayLocation(Record, frozen=True):

@@ -225,12 +225,19 @@ class ExportAnnouncer:
         self._timer: asyncio.TimerHandle | None = None
         self._closed = False
 
-    def put(self, changes: Iterable[ExportChange], renewals: Iterable[str] = ()) -> None:
-        """*renewals* are the services that a Pod has left. It still gets requests, so these cannot wait."""
+    def put(
+        self,
+        changes: Iterable[ExportChange],
+        renewals: Iterable[str] = (),
+        stopping: Iterable[tuple[str, int]] = (),
+    ) -> None:
+        """*renewals* and *stopping* are those of a `Commit`. They cannot wait for the budget."""
         if not self._closed:
             now = self._clock.monotonic()
             urgent = self._renewals.put(self._steady.put(changes, now))
             self._renewals.begin(renewals, now, is_urgent=True)
+            for name, seconds in stopping:
+                self._renewals.leave_stopping_pod(name, seconds, now)
             self._send(urgent)
 
     def renew(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:

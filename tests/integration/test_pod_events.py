@@ -43,6 +43,9 @@ RICH = {
         "hostNetwork": True,
         "containers": [
             {"name": "web", "image": "web", "ports": [{**PORT, "hostPort": 8080}]},
+            {"name": "a", "image": "a", "lifecycle": {"preStop": {"sleep": {"seconds": 9}}}},
+            {"name": "b", "image": "b", "lifecycle": {"preStop": {"exec": {"command": ["sleep", "5"]}}}},
+            {"name": "c", "image": "c", "lifecycle": {"preStop": {"httpGet": {"port": 80}}}},
             {
                 "name": "dns",
                 "image": "dns",

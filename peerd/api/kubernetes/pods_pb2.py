@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15kubernetes/pods.proto\x12\x10peerd.kubernetes\"f\n\nWatchEvent\x12\x0c\n\x04type\x18\x01 \x01(\t\x12\x33\n\x06object\x18\x02 \x01(\x0b\x32#.peerd.kubernetes.WatchEvent.Object\x1a\x15\n\x06Object\x12\x0b\n\x03raw\x18\x01 \x01(\x0c\"1\n\x0bPodEnvelope\x12\"\n\x03raw\x18\x02 \x01(\x0b\x32\x15.peerd.kubernetes.Pod\"9\n\x0fPodListEnvelope\x12&\n\x03raw\x18\x02 \x01(\x0b\x32\x19.peerd.kubernetes.PodList\"\x81\x01\n\x07PodList\x12\x34\n\x08metadata\x18\x01 \x01(\x0b\x32\".peerd.kubernetes.PodList.ListMeta\x12\r\n\x05items\x18\x02 \x03(\x0c\x1a\x31\n\x08ListMeta\x12\x17\n\x0fresourceVersion\x18\x02 \x01(\t\x12\x0c\n\x04next\x18\x03 \x01(\t\"7\n\x0eStatusEnvelope\x12%\n\x03raw\x18\x02 \x01(\x0b\x32\x18.peerd.kubernetes.Status\"\x90\x01\n\x06Status\x12\x0f\n\x07message\x18\x03 \x01(\t\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x31\n\x07\x64\x65tails\x18\x05 \x01(\x0b\x32 .peerd.kubernetes.Status.Details\x12\x0c\n\x04\x63ode\x18\x06 \x01(\x05\x1a$\n\x07\x44\x65tails\x12\x19\n\x11retryAfterSeconds\x18\x05 \x01(\x05\"\x17\n\x04Time\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"T\n\x0eOwnerReference\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\napiVersion\x18\x05 \x01(\t\x12\x12\n\ncontroller\x18\x06 \x01(\x08\"\xf1\x01\n\nObjectMeta\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x14\n\x0cgenerateName\x18\x02 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x05 \x01(\t\x12\x17\n\x0fresourceVersion\x18\x06 \x01(\t\x12\x12\n\ngeneration\x18\x07 \x01(\x03\x12\x19\n\x11\x63reationTimestamp\x18\x08 \x01(\x0c\x12\x19\n\x11\x64\x65letionTimestamp\x18\t \x01(\x0c\x12\x0e\n\x06labels\x18\x0b \x03(\x0c\x12\x13\n\x0b\x61nnotations\x18\x0c \x03(\x0c\x12\x17\n\x0fownerReferences\x18\r \x03(\x0c\"#\n\x05\x45ntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t\"F\n\rContainerPort\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\rcontainerPort\x18\x03 \x01(\x05\x12\x10\n\x08protocol\x18\x04 \x01(\t\"R\n\tContainer\x12.\n\x05ports\x18\x06 \x03(\x0b\x32\x1f.peerd.kubernetes.ContainerPort\x12\x15\n\rrestartPolicy\x18\x18 \x01(\t\"\xd7\x01\n\x07PodSpec\x12/\n\ncontainers\x18\x02 \x03(\x0b\x32\x1b.peerd.kubernetes.Container\x12\x1a\n\x12serviceAccountName\x18\x08 \x01(\t\x12\x10\n\x08nodeName\x18\n \x01(\t\x12\x13\n\x0bhostNetwork\x18\x0b \x01(\x08\x12\x10\n\x08hostname\x18\x10 \x01(\t\x12\x11\n\tsubdomain\x18\x11 \x01(\t\x12\x33\n\x0einitContainers\x18\x14 \x03(\x0b\x32\x1b.peerd.kubernetes.Container\",\n\x0cPodCondition\x12\x0c\n\x04type\x18\x01 \x01(\t\x12\x0e\n\x06status\x18\x02 \x01(\t\"\x13\n\x05PodIP\x12\n\n\x02ip\x18\x01 \x01(\t\"m\n\tPodStatus\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x32\n\nconditions\x18\x02 \x03(\x0b\x32\x1e.peerd.kubernetes.PodCondition\x12\r\n\x05podIP\x18\x06 \x01(\t\x12\x0e\n\x06podIPs\x18\x0c \x03(\x0c\"\x8b\x01\n\x03Pod\x12.\n\x08metadata\x18\x01 \x01(\x0b\x32\x1c.peerd.kubernetes.ObjectMeta\x12\'\n\x04spec\x18\x02 \x01(\x0b\x32\x19.peerd.kubernetes.PodSpec\x12+\n\x06status\x18\x03 \x01(\x0b\x32\x1b.peerd.kubernetes.PodStatus')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15kubernetes/pods.proto\x12\x10peerd.kubernetes\"f\n\nWatchEvent\x12\x0c\n\x04type\x18\x01 \x01(\t\x12\x33\n\x06object\x18\x02 \x01(\x0b\x32#.peerd.kubernetes.WatchEvent.Object\x1a\x15\n\x06Object\x12\x0b\n\x03raw\x18\x01 \x01(\x0c\"1\n\x0bPodEnvelope\x12\"\n\x03raw\x18\x02 \x01(\x0b\x32\x15.peerd.kubernetes.Pod\"9\n\x0fPodListEnvelope\x12&\n\x03raw\x18\x02 \x01(\x0b\x32\x19.peerd.kubernetes.PodList\"\x81\x01\n\x07PodList\x12\x34\n\x08metadata\x18\x01 \x01(\x0b\x32\".peerd.kubernetes.PodList.ListMeta\x12\r\n\x05items\x18\x02 \x03(\x0c\x1a\x31\n\x08ListMeta\x12\x17\n\x0fresourceVersion\x18\x02 \x01(\t\x12\x0c\n\x04next\x18\x03 \x01(\t\"7\n\x0eStatusEnvelope\x12%\n\x03raw\x18\x02 \x01(\x0b\x32\x18.peerd.kubernetes.Status\"\x90\x01\n\x06Status\x12\x0f\n\x07message\x18\x03 \x01(\t\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x31\n\x07\x64\x65tails\x18\x05 \x01(\x0b\x32 .peerd.kubernetes.Status.Details\x12\x0c\n\x04\x63ode\x18\x06 \x01(\x05\x1a$\n\x07\x44\x65tails\x12\x19\n\x11retryAfterSeconds\x18\x05 \x01(\x05\"\x17\n\x04Time\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"T\n\x0eOwnerReference\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\napiVersion\x18\x05 \x01(\t\x12\x12\n\ncontroller\x18\x06 \x01(\x08\"\xf1\x01\n\nObjectMeta\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x14\n\x0cgenerateName\x18\x02 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x05 \x01(\t\x12\x17\n\x0fresourceVersion\x18\x06 \x01(\t\x12\x12\n\ngeneration\x18\x07 \x01(\x03\x12\x19\n\x11\x63reationTimestamp\x18\x08 \x01(\x0c\x12\x19\n\x11\x64\x65letionTimestamp\x18\t \x01(\x0c\x12\x0e\n\x06labels\x18\x0b \x03(\x0c\x12\x13\n\x0b\x61nnotations\x18\x0c \x03(\x0c\x12\x17\n\x0fownerReferences\x18\r \x03(\x0c\"#\n\x05\x45ntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t\"F\n\rContainerPort\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\rcontainerPort\x18\x03 \x01(\x05\x12\x10\n\x08protocol\x18\x04 \x01(\t\"\xcd\x01\n\x10LifecycleHandler\x12;\n\x04\x65xec\x18\x01 \x01(\x0b\x32-.peerd.kubernetes.LifecycleHandler.ExecAction\x12=\n\x05sleep\x18\x04 \x01(\x0b\x32..peerd.kubernetes.LifecycleHandler.SleepAction\x1a\x1d\n\nExecAction\x12\x0f\n\x07\x63ommand\x18\x01 \x03(\t\x1a\x1e\n\x0bSleepAction\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"@\n\tLifecycle\x12\x33\n\x07preStop\x18\x02 \x01(\x0b\x32\".peerd.kubernetes.LifecycleHandler\"\x82\x01\n\tContainer\x12.\n\x05ports\x18\x06 \x03(\x0b\x32\x1f.peerd.kubernetes.ContainerPort\x12.\n\tlifecycle\x18\x0c \x01(\x0b\x32\x1b.peerd.kubernetes.Lifecycle\x12\x15\n\rrestartPolicy\x18\x18 \x01(\t\"\xd7\x01\n\x07PodSpec\x12/\n\ncontainers\x18\x02 \x03(\x0b\x32\x1b.peerd.kubernetes.Container\x12\x1a\n\x12serviceAccountName\x18\x08 \x01(\t\x12\x10\n\x08nodeName\x18\n \x01(\t\x12\x13\n\x0bhostNetwork\x18\x0b \x01(\x08\x12\x10\n\x08hostname\x18\x10 \x01(\t\x12\x11\n\tsubdomain\x18\x11 \x01(\t\x12\x33\n\x0einitContainers\x18\x14 \x03(\x0b\x32\x1b.peerd.kubernetes.Container\",\n\x0cPodCondition\x12\x0c\n\x04type\x18\x01 \x01(\t\x12\x0e\n\x06status\x18\x02 \x01(\t\"\x13\n\x05PodIP\x12\n\n\x02ip\x18\x01 \x01(\t\"m\n\tPodStatus\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x32\n\nconditions\x18\x02 \x03(\x0b\x32\x1e.peerd.kubernetes.PodCondition\x12\r\n\x05podIP\x18\x06 \x01(\t\x12\x0e\n\x06podIPs\x18\x0c \x03(\x0c\"\x8b\x01\n\x03Pod\x12.\n\x08metadata\x18\x01 \x01(\x0b\x32\x1c.peerd.kubernetes.ObjectMeta\x12\'\n\x04spec\x18\x02 \x01(\x0b\x32\x19.peerd.kubernetes.PodSpec\x12+\n\x06status\x18\x03 \x01(\x0b\x32\x1b.peerd.kubernetes.PodStatus')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -59,16 +59,24 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ENTRY']._serialized_end=983
   _globals['_CONTAINERPORT']._serialized_start=985
   _globals['_CONTAINERPORT']._serialized_end=1055
-  _globals['_CONTAINER']._serialized_start=1057
-  _globals['_CONTAINER']._serialized_end=1139
-  _globals['_PODSPEC']._serialized_start=1142
-  _globals['_PODSPEC']._serialized_end=1357
-  _globals['_PODCONDITION']._serialized_start=1359
-  _globals['_PODCONDITION']._serialized_end=1403
-  _globals['_PODIP']._serialized_start=1405
-  _globals['_PODIP']._serialized_end=1424
-  _globals['_PODSTATUS']._serialized_start=1426
-  _globals['_PODSTATUS']._serialized_end=1535
-  _globals['_POD']._serialized_start=1538
-  _globals['_POD']._serialized_end=1677
+  _globals['_LIFECYCLEHANDLER']._serialized_start=1058
+  _globals['_LIFECYCLEHANDLER']._serialized_end=1263
+  _globals['_LIFECYCLEHANDLER_EXECACTION']._serialized_start=1202
+  _globals['_LIFECYCLEHANDLER_EXECACTION']._serialized_end=1231
+  _globals['_LIFECYCLEHANDLER_SLEEPACTION']._serialized_start=1233
+  _globals['_LIFECYCLEHANDLER_SLEEPACTION']._serialized_end=1263
+  _globals['_LIFECYCLE']._serialized_start=1265
+  _globals['_LIFECYCLE']._serialized_end=1329
+  _globals['_CONTAINER']._serialized_start=1332
+  _globals['_CONTAINER']._serialized_end=1462
+  _globals['_PODSPEC']._serialized_start=1465
+  _globals['_PODSPEC']._serialized_end=1680
+  _globals['_PODCONDITION']._serialized_start=1682
+  _globals['_PODCONDITION']._serialized_end=1726
+  _globals['_PODIP']._serialized_start=1728
+  _globals['_PODIP']._serialized_end=1747
+  _globals['_PODSTATUS']._serialized_start=1749
+  _globals['_PODSTATUS']._serialized_end=1858
+  _globals['_POD']._serialized_start=1861
+  _globals['_POD']._serialized_end=2000
 # @@protoc_insertion_point(module_scope)

@@ -131,13 +131,39 @@ class ContainerPort(_message.Message):
     protocol: str
     def __init__(self, name: _Optional[str] = ..., containerPort: _Optional[int] = ..., protocol: _Optional[str] = ...) -> None: ...
 
+class LifecycleHandler(_message.Message):
+    __slots__ = ("exec", "sleep")
+    class ExecAction(_message.Message):
+        __slots__ = ("command",)
+        COMMAND_FIELD_NUMBER: _ClassVar[int]
+        command: _containers.RepeatedScalarFieldContainer[str]
+        def __init__(self, command: _Optional[_Iterable[str]] = ...) -> None: ...
+    class SleepAction(_message.Message):
+        __slots__ = ("seconds",)
+        SECONDS_FIELD_NUMBER: _ClassVar[int]
+        seconds: int
+        def __init__(self, seconds: _Optional[int] = ...) -> None: ...
+    EXEC_FIELD_NUMBER: _ClassVar[int]
+    SLEEP_FIELD_NUMBER: _ClassVar[int]
+    exec: LifecycleHandler.ExecAction
+    sleep: LifecycleHandler.SleepAction
+    def __init__(self, exec: _Optional[_Union[LifecycleHandler.ExecAction, _Mapping]] = ..., sleep: _Optional[_Union[LifecycleHandler.SleepAction, _Mapping]] = ...) -> None: ...
+
+class Lifecycle(_message.Message):
+    __slots__ = ("preStop",)
+    PRESTOP_FIELD_NUMBER: _ClassVar[int]
+    preStop: LifecycleHandler
+    def __init__(self, preStop: _Optional[_Union[LifecycleHandler, _Mapping]] = ...) -> None: ...
+
 class Container(_message.Message):
-    __slots__ = ("ports", "restartPolicy")
+    __slots__ = ("ports", "lifecycle", "restartPolicy")
     PORTS_FIELD_NUMBER: _ClassVar[int]
+    LIFECYCLE_FIELD_NUMBER: _ClassVar[int]
     RESTARTPOLICY_FIELD_NUMBER: _ClassVar[int]
     ports: _containers.RepeatedCompositeFieldContainer[ContainerPort]
+    lifecycle: Lifecycle
     restartPolicy: str
-    def __init__(self, ports: _Optional[_Iterable[_Union[ContainerPort, _Mapping]]] = ..., restartPolicy: _Optional[str] = ...) -> None: ...
+    def __init__(self, ports: _Optional[_Iterable[_Union[ContainerPort, _Mapping]]] = ..., lifecycle: _Optional[_Union[Lifecycle, _Mapping]] = ..., restartPolicy: _Optional[str] = ...) -> None: ...
 
 class PodSpec(_message.Message):
     __slots__ = ("containers", "serviceAccountName", "nodeName", "hostNetwork", "hostname", "subdomain", "initContainers")

@@ -1,8 +1,9 @@
-"""Finds the Services whose open connections lead to a Pod that should get no more requests (`--mode=addon`).
+"""Finds the Services whose open connections lead to a Pod that should get no more requests.
 
 A connection of a peer's Envoy stays with its gateway replica and its Pod. A Pod that terminates ends it with
-GOAWAY or `Connection: close`. A Pod that leaves its Service and lives on does not, and a gateway cannot. So
-these connections must be renewed (peerd/peering/core/connection_renewals.py).
+GOAWAY or `Connection: close`. A Pod that leaves its Service and lives on does not, and a gateway cannot. Nor
+may a Pod with a `preStop` hook, which expects its callers to leave before the hook ends. So these connections
+must be renewed (peerd/peering/core/connection_renewals.py).
 
 A waypoint's replica that fails its readiness probe may just be busy, and it stands before many Services.
 New connections would only add to its load, so it is reported apart (peerd/peering/core/dead_connections.py).
@@ -14,7 +15,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.model.address import Workload, WorkloadStatus
-from peerd.model.federation import FederatedService
+from peerd.model.federation import ENVOYS_CAPABILITY, FederatedService, PeerView
 from peerd.model.pod_groups import contradicts
 from peerd.model.record import Record
 
@@ -33,9 +34,11 @@ class Departures:
 
     def __init__(self, engine: Engine, given: GivenWorkloads, summaries: Summaries) -> None:
         self._pods, self._scoped, self._summaries = given.inputs.pods, given.global_services.scoped, summaries
-        services = engine.derive(
-            "Services behind exports", summaries.table, self._services, joined=(self._scoped,)
-        )
+        exports = summaries.table
+        if not given.settings.mode.has_istiod:  # thousands of peers without Envoys would be told for nothing
+            callers = engine.filter("peers with Envoys", (given.inputs.views,), _has_envoys)
+            exports = engine.while_any(callers, exports)
+        services = engine.derive("Services behind exports", exports, self._services, joined=(self._scoped,))
         wanted = engine.distinct("Services behind any export", (services,), lambda keys: keys)
         self._ready = engine.index_parts(
             "ready workloads behind exports", given.workloads, _if_ready, _uid_by_service, wanted=wanted
@@ -43,9 +46,10 @@ class Departures:
         self._changes = engine.output(engine.derive("backends of exports", services, self._backends))
         self._last: dict[str, _Backends] = {}
 
-    def take(self) -> tuple[list[str], list[tuple[tuple[str, str], bool]]]:
-        """Return `Commit.renewals` and `Commit.busy_waypoints` for the changes since the last call."""
+    def take(self) -> tuple[list[str], list[tuple[str, int]], list[tuple[tuple[str, str], bool]]]:
+        """Return a commit's `renewals`, `stopping` and `busy_waypoints` since the last call."""
         renewals: list[str] = []
+        stopping: list[tuple[str, int]] = []
         busy: list[tuple[tuple[str, str], bool]] = []
         for name, after in self._changes.take():
             before = self._last.pop(name, None)
@@ -53,12 +57,15 @@ class Departures:
                 self._last[name] = after
             if before is None or after is None:
                 continue
-            if self._leaves_connections(before, after):
+            pods = (self._pods.values.get(uid) for uid in {*before.uids} - {*after.uids})
+            if sleeps := [pod.stop_seconds for pod in pods if pod and pod.stop_seconds]:
+                stopping.append((name, min(sleeps)))
+            elif self._leaves_connections(before, after):
                 renewals.append(name)
             left = (uid for uid in before.waypoint_uids if uid not in after.waypoint_uids)
             busy += [((name, uid), True) for uid in left if self._is_busy(uid)]
             busy += [((name, uid), False) for uid in after.waypoint_uids if uid not in before.waypoint_uids]
-        return renewals, busy
+        return renewals, stopping, busy
 
     def _leaves_connections(self, before: _Backends, after: _Backends) -> bool:
         """Return whether the waypoint has changed, or a running workload has left its Service or group."""
@@ -88,6 +95,10 @@ class Departures:
         of_waypoints = tuple(uid for key in services[1:] for uid in ctx.find(self._ready, key))
         groups = self._summaries.groups.by_workload(ctx, name)
         return _Backends(services, ctx.find(self._ready, services[0]), of_waypoints, groups)
+
+
+def _has_envoys(view: PeerView) -> bool:
+    return view.info is not None and ENVOYS_CAPABILITY in view.info.capabilities
 
 
 def _if_ready(_uid: str, workload: Workload) -> Iterable[str]:

@@ -19,7 +19,13 @@ from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.changes import GatewayReading
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import SUSPECTS_CAPABILITY, UNREAD_CAPABILITY, DataPlaneAddress, PeerInfo
+from peerd.model.federation import (
+    ENVOYS_CAPABILITY,
+    SUSPECTS_CAPABILITY,
+    UNREAD_CAPABILITY,
+    DataPlaneAddress,
+    PeerInfo,
+)
 from peerd.model.keys import DRAINING_WEIGHT, SERVICE_TYPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, entrance_classes
@@ -155,7 +161,8 @@ class OwnPeerInfo:
             addresses=tuple(address for gateway in gateways for address in self._addresses(ctx, gateway)),
             gateway_service_account="" if first is None else first.service_account,
             gateway_namespace="" if first is None else first.metadata.namespace,
-            capabilities=_CAPABILITIES[ctx.get(self._reads_gateways, ONLY) or GatewayReading.NO_PODS],
+            capabilities=_CAPABILITIES[ctx.get(self._reads_gateways, ONLY) or GatewayReading.NO_PODS]
+            + ((ENVOYS_CAPABILITY,) if self._settings.mode.has_istiod else ()),
             draining=ctx.get(self.draining, ONLY) or 0,
             sidecar_port=ctx.get(self.sidecar_port, ONLY) or 0,
             links=0 if links is None else _rounded_up(links.amount),

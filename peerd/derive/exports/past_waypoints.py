@@ -242,7 +242,9 @@ class PastWaypoints:
             # The Pods are in place before a grant comes, because Envoy gets rules and endpoints apart.
             pods = (pod for pod, to in reached if port.number in (p.service_port for p in to.ports))
             members = places([Member.of(pod, export.ip_family) for pod in pods])
-            way.endpoints[name] = GatewayEndpoints(name, members, hosts=hosts)
+            way.endpoints[name] = GatewayEndpoints(
+                name, members, hosts=hosts, has_named_port=scoped.info.has_named_port
+            )
             way.clusters.update(self._foreign.alias_clusters(ctx, export, port.number, name))
             for host in hosts:
                 authority = f"{PAST_WAYPOINT}{host}:{port.number}"

@@ -235,7 +235,9 @@ class GatewayConfig:
                 bridge = bridge_name(Way.TO_SIDECARS, service.main_host, ports[0])
                 endpoints.append(replace(empty, bridge=bridge))
             else:
-                endpoints.append(replace(empty, places=places(members, prefers), prefers=prefers))
+                is_named = scoped.info.has_named_port and not of_waypoint
+                filled = replace(empty, places=places(members, prefers), prefers=prefers)
+                endpoints.append(replace(filled, has_named_port=is_named))
         return PortEndpoints(tuple((to, names[to], of_waypoint) for to in numbers), tuple(endpoints))
 
     def _groups(

@@ -12,11 +12,13 @@ from peerd.model import keys
 from peerd.model.address import Locality
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import REDIRECTION
-from peerd.model.kube.core import Node, Pod
+from peerd.model.kube.core import LifecycleHandler, Node, Pod
 from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record, shared
 
 _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
+_SLEEP = re.compile(r"\bsleep +(\d{1,6})(?:\.\d+)?(m?)", re.ASCII)
+_USUAL_SLEEP = 5  # seconds, for a hook that does not tell its length
 _NO_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
 # The cluster autoscaler, Karpenter since and before 1.0, clouds and Kubernetes taint a node that goes away.
 _LEAVING = frozenset(
@@ -126,6 +128,7 @@ class PodFacts(Record, frozen=True):
     terminating: bool
     revision: str = ""  # of the istiod that serves its proxy, if it says so
     fails_probe: bool = False  # its kubelet calls it unready, so its node is alive
+    stop_seconds: int = 0  # for how long `preStop` keeps it answering; 0 unless it terminates
 
 
 class PodName(Record, frozen=True):
@@ -222,6 +225,19 @@ def _fails_probe(pod: Pod) -> bool:
     return any(each.type == "ContainersReady" and each.status == "False" for each in pod.status.conditions)
 
 
+def _stop_seconds(pod: Pod) -> int:
+    """Return the length of the shortest `preStop` hook that takes any time, or 0 if there is none."""
+    hooks = (each.lifecycle.pre_stop for each in (*pod.spec.containers, *pod.spec.init_containers))
+    return min((seconds for hook in hooks if hook and (seconds := _length(hook)) > 0), default=0)
+
+
+def _length(hook: LifecycleHandler) -> int:
+    if hook.sleep is not None:
+        return hook.sleep.seconds
+    found = _SLEEP.search(" ".join(hook.exec.command))
+    return _USUAL_SLEEP if found is None else int(found[1]) * (60 if found[2] else 1)
+
+
 def pod_shape(pod: Pod) -> PodShape:
     meta = pod.metadata
     ports, declared = shared((named_ports(pod), declared_ports(pod)))
@@ -269,6 +285,7 @@ def pod_facts(
             bool(meta.deletion_timestamp),
             sys.intern(meta.annotations.get(keys.REVISION, "")),
             not healthy and _fails_probe(pod),
+            _stop_seconds(pod) if meta.deletion_timestamp else 0,
         ),
         (),
     )

@@ -83,6 +83,11 @@ class ServiceInfo(Record, frozen=True):
     def key(self) -> str:
         return self.service.resource_name
 
+    @property
+    def has_named_port(self) -> bool:
+        """Whether a `targetPort` is a name, so that its number and its presence depend on the Pod."""
+        return any(target for _, target in self.port_names)
+
 
 def age(info: ServiceInfo) -> tuple[str, str, str]:
     """Return a sort key that puts the oldest service first."""

@@ -82,11 +82,37 @@ class ContainerPort(KubeRecord, frozen=True):
         _default_protocol(self)
 
 
+class ExecAction(KubeRecord, frozen=True):
+    """The command of a hook."""
+
+    command: tuple[str, ...] = ()
+
+
+class SleepAction(KubeRecord, frozen=True):
+    """The sleep of a hook."""
+
+    seconds: int = 0
+
+
+class LifecycleHandler(KubeRecord, frozen=True):
+    """A hook of a container. One that sends an HTTP request has neither field."""
+
+    exec: ExecAction = ExecAction()
+    sleep: SleepAction | None = None
+
+
+class Lifecycle(KubeRecord, frozen=True):
+    """The hooks of a container."""
+
+    pre_stop: LifecycleHandler | None = None
+
+
 class Container(KubeRecord, frozen=True):
     """A container of a Pod."""
 
     ports: tuple[ContainerPort, ...] = ()
     restart_policy: str = ""  # `Always` makes an init container a native sidecar
+    lifecycle: Lifecycle = Lifecycle()
 
 
 class PodSpec(KubeRecord, frozen=True):

@@ -9,6 +9,7 @@ the one with the Lease stores which counts stand at 4. A count that differs from
 after a minute. That repeats a renewal only if it could not be stored, or if that replica saw no cause for it.
 """
 
+import heapq
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from math import inf
@@ -23,6 +24,11 @@ from peerd.peering.core.steady import ExportChange
 
 _STEP_SECONDS = 2.0
 _TURN_SECONDS = 5.0  # at 0 or 4, so that istiod has sent the last step before it is undone
+_SHORTEST_STEP, _SHORTEST_TURN = 0.1, 1.0  # seconds, before a Pod stops
+_SHARE_OF_SLEEP = 0.6  # of a Pod's `preStop`. The rest is for istiod, and for the requests in flight
+_NOTICE_SECONDS = (
+    1.0  # by then our gateways have dropped that Pod, and have the new ones (gateway/new_pods.py)
+)
 _RETURN_SECONDS = 60.0
 _STAGGER_SECONDS = 12  # with the steps, this fits into the time for which a gateway drains
 _ASK_AGAIN_SECONDS = 0.5
@@ -40,25 +46,34 @@ class _Renewal:
     waits_since: float = -inf  # for a reason to differ from the stored count
     wanted: float | None = None  # the start of the next whole count
     is_urgent: bool = False  # that count does not wait for the budget
+    is_hurried: bool = False  # a Pod stops, so a count starts as soon as it can, even before the wanted one
+    step_seconds: float = _STEP_SECONDS
+    turn_seconds: float = _TURN_SECONDS
 
     @property
     def goal(self) -> int:
         """The end of the last count that is running or wanted."""
-        return self.end if self.wanted is None else RENEWAL_PARTS - self.end
+        return self.end if self.wanted is None and not self.is_hurried else RENEWAL_PARTS - self.end
 
     def due(self, stored: int) -> float:
         """Return when to take the next step."""
         if self.parts != self.end:
-            return self.stepped + _STEP_SECONDS
+            return self.stepped + self.step_seconds
+        if self.is_hurried:
+            return self.stepped + self.turn_seconds
         if self.wanted is not None:
-            return max(self.wanted, self.stepped + _TURN_SECONDS)
+            return max(self.wanted, self.stepped + self.turn_seconds)
         return inf if self.parts == stored else max(self.stepped, self.waits_since) + _RETURN_SECONDS
 
     def step(self, now: float) -> None:
         if self.parts == self.end:
-            self.end, self.wanted, self.is_urgent = RENEWAL_PARTS - self.end, None, False
+            self.end, self.is_hurried = RENEWAL_PARTS - self.end, False
+            if self.wanted is not None and self.wanted <= now:
+                self.wanted, self.is_urgent = None, False
         self.parts += 1 if self.end else -1
         self.stepped = now
+        if self.parts == self.end and not self.is_hurried:
+            self.step_seconds, self.turn_seconds = _STEP_SECONDS, _TURN_SECONDS
 
 
 class RenewalCounts(Generic[_Key]):
@@ -104,13 +119,26 @@ class RenewalCounts(Generic[_Key]):
             renewal.wanted = max(own, renewal.wanted or own)
             renewal.is_urgent |= is_urgent
 
+    def hurry(self, key: _Key, seconds: float) -> None:
+        """Renew *key* within *seconds*, even if a running count must end first.
+
+        The steps get shorter before the turn does, because istiod may merge steps without harm.
+        """
+        renewal = self._counts.setdefault(key, _Renewal())
+        renewal.is_hurried = True
+        steps = 2 * (RENEWAL_PARTS - 1)
+        step = max(_SHORTEST_STEP, (seconds - _TURN_SECONDS) / steps)
+        renewal.step_seconds = min(renewal.step_seconds, step)
+        renewal.turn_seconds = min(renewal.turn_seconds, max(_SHORTEST_TURN, seconds - steps * step))
+
     def due(self, now: float) -> list[_Key]:
         """Take the steps that are due, and return their keys."""
         stepped: list[_Key] = []
         waiting: list[_Key] = []
         for key, renewal in list(self._counts.items()):
             if (due := renewal.due(self._stored_parts(key))) <= now:
-                (stepped if renewal.is_urgent or renewal.parts != renewal.end else waiting).append(key)
+                is_free = renewal.is_urgent or renewal.is_hurried or renewal.parts != renewal.end
+                (stepped if is_free else waiting).append(key)
             elif due == inf and not renewal.parts and now >= renewal.stepped + _TURN_SECONDS:
                 del self._counts[key]
         granted = self._budget.choose(self._work, {key: self._links(key) for key in waiting}, now)
@@ -136,7 +164,7 @@ class ConnectionRenewals:
     def __init__(self, counts: RenewalCounts[str]) -> None:
         self._services: dict[str, FederatedService] = {}
         self._counts = counts
-        self.next_due = counts.next_due
+        self._stopping: list[tuple[float, str, float]] = []  # a heap: start, service and seconds of a renewal
 
     def put(self, changes: Sequence[ExportChange]) -> list[ExportChange]:
         """Return *changes*, each with its service's present `renewed_parts`."""
@@ -157,7 +185,21 @@ class ConnectionRenewals:
         in_use = (name for name in names if (service := self._services.get(name)) and service.capacity)
         self._counts.begin(in_use, start, is_urgent=is_urgent)
 
+    def leave_stopping_pod(self, name: str, seconds: float, now: float) -> None:
+        """Renew a service in time, before one of its Pods stops answering in *seconds*."""
+        notice = min(_NOTICE_SECONDS, seconds / 5)
+        heapq.heappush(self._stopping, (now + notice, name, seconds * _SHARE_OF_SLEEP - notice))
+
+    def next_due(self) -> float | None:
+        """Return when to call `due` next, or None if nothing is being renewed."""
+        times = self._counts.next_due(), self._stopping[0][0] if self._stopping else None
+        return min((time for time in times if time is not None), default=None)
+
     def due(self, now: float) -> list[ExportChange]:
+        while self._stopping and self._stopping[0][0] <= now:
+            _, name, seconds = heapq.heappop(self._stopping)
+            if (service := self._services.get(name)) and service.capacity:
+                self._counts.hurry(name, seconds)
         return [self._change(name) for name in self._counts.due(now) if name in self._services]
 
     def _change(self, name: str) -> ExportChange:

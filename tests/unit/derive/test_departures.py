@@ -7,7 +7,17 @@ from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.rigs.addon import BY_RULE, HTTP, ours
-from tests.support.rigs.clusters import CREATED, Cluster, eastwest_gateway, gone, pod, put, service, system
+from tests.support.rigs.clusters import (
+    CREATED,
+    Cluster,
+    eastwest_gateway,
+    gone,
+    pod,
+    put,
+    remote_gateway,
+    service,
+    system,
+)
 from tests.support.rigs.worlds import finish
 from tests.unit.derive.builders import waypoint
 
@@ -49,6 +59,53 @@ def test_which_changes_renew_connections(change, renewals):
     assert list(finish(west.world).renewals) == renewals
 
 
+def stopping(*hooks, name="blue", address="10.0.0.1", app="reviews"):
+    """Return a terminating Pod that has one container for each `preStop` hook."""
+    tree = kube_objects.pod(name, app, address)
+    tree["metadata"]["deletionTimestamp"] = CREATED
+    [container] = tree["spec"]["containers"]
+    tree["spec"]["containers"] = [container | {"lifecycle": {"preStop": hook}} for hook in hooks]
+    return put("Pod", tree)
+
+
+def command(*words):
+    return {"exec": {"command": list(words)}}
+
+
+@pytest.mark.parametrize(
+    ("hooks", "seconds"),
+    [
+        ([{"sleep": {"seconds": 30}}], 30),
+        ([command("/bin/sleep", "15")], 15),
+        ([command("sh", "-c", "sleep 7.5 && nginx -s quit")], 7),
+        ([command("sleep", "1m")], 60),
+        ([command("sh", "-c", "sleep $DELAY")], 5),
+        ([{"httpGet": {"path": "/drain", "port": 8080}}], 5),
+        ([{"sleep": {"seconds": 30}}, command("sleep", "10"), {"sleep": {"seconds": 0}}], 10),
+        ([{"sleep": {"seconds": 0}}], None),
+    ],
+)
+def test_callers_must_leave_a_terminating_pod_before_its_hook_ends(hooks, seconds):
+    west = Cluster("west", [system("west"), GATEWAY, ours(), edited()], mode=RunMode.ADDON)
+    west.world.apply([stopping(*hooks)])
+    commit = finish(west.world)
+    assert (dict(commit.stopping).get("shop/reviews"), commit.renewals) == (seconds, ())
+    west.world.apply([gone("Pod", "shop", "blue")])
+    commit = finish(west.world)
+    assert (commit.stopping, commit.renewals) == ((), ())
+
+
+@pytest.mark.parametrize(("mode", "renews"), [(RunMode.ADDON, True), (RunMode.STANDALONE, False)])
+def test_mode_standalone_asks_for_reconnects_only_while_a_peer_has_envoys(mode, renews):
+    east = Cluster("east", [system("east"), GATEWAY], mode=mode)
+    shared = service("reviews", kube_objects.GLOBAL, ports=[HTTP])
+    objects = [system("west"), GATEWAY, remote_gateway("east", "east", "192.0.2.1"), shared, edited()]
+    west = Cluster("west", objects, mode=RunMode.STANDALONE)
+    west.pull("east", east)
+    west.world.apply([stopping({"sleep": {"seconds": 30}})])
+    assert bool(finish(west.world).stopping) == renews
+
+
 def failing_its_probe(change):
     status = change.object.status
     conditions = *status.conditions, replace(status.conditions[0], type="ContainersReady")
@@ -81,10 +138,11 @@ def replica(**options):
     [
         (failing_its_probe(replica(ready=False)), [], True),
         (failing_its_probe(replica(ready=False, deletionTimestamp=CREATED)), [], False),
+        (stopping({"sleep": {"seconds": 30}}, name="wp-1", address="10.0.2.1", app="wp"), [], False),
         (replica(ready=False), NOW, False),
         (failing_its_probe(edited(ready=False)), NOW, False),
     ],
-    ids=["fails its probe", "stops", "its node is lost", "a Pod behind it fails its probe"],
+    ids=["fails its probe", "stops", "sleeps first", "its node is lost", "a Pod behind it fails its probe"],
 )
 def test_a_busy_replica_of_a_waypoint_renews_nothing(change, renewals, is_busy):
     guarded = ours(BY_RULE | {"istio.io/use-waypoint": "wp"}), edited(), waypoint()
@@ -93,6 +151,7 @@ def test_a_busy_replica_of_a_waypoint_renews_nothing(change, renewals, is_busy):
     west.world.apply([change])
     commit = finish(west.world)
     assert (list(commit.renewals), len(commit.busy_waypoints)) == (renewals, is_busy)
+    assert not commit.stopping
     if is_busy:
         [(key, state)] = commit.busy_waypoints
         west.world.apply([replica()])

@@ -6,6 +6,7 @@ from peerd.api.kubernetes import pods_pb2 as pb
 from peerd.kube.messages import MalformedResponseError
 from peerd.kube.pod_events import read_pod_event
 from peerd.model.keys import REDIRECTION
+from peerd.model.kube.core import ExecAction, LifecycleHandler, SleepAction
 
 
 def read(pod):
@@ -61,6 +62,20 @@ def test_conditions_of_every_length_are_read():
         condition.MergeFromString(times)
         (parsed,) = read(pb.Pod(metadata=meta, status=pb.PodStatus(conditions=[condition]))).status.conditions
         assert (parsed.type, parsed.status) == (gate, "True")
+
+
+def test_each_kind_of_pre_stop_hook_is_read():
+    http_get, post_start = pb.LifecycleHandler.FromString(b"\x12\x00"), pb.Lifecycle.FromString(b"\x0a\x00")
+    hooks = {"sleep": {"seconds": 9}}, {"exec": {"command": ["sleep", "5"]}}, http_get
+    lifecycles = *(pb.Lifecycle(preStop=hook) for hook in hooks), post_start
+    spec = pb.PodSpec(containers=[pb.Container(lifecycle=each) for each in lifecycles])
+    pod = read(pb.Pod(metadata=pb.ObjectMeta(name="web-1", namespace="shop"), spec=spec))
+    assert [each.lifecycle.pre_stop for each in pod.spec.containers] == [
+        LifecycleHandler(sleep=SleepAction(9)),
+        LifecycleHandler(ExecAction(("sleep", "5"))),
+        LifecycleHandler(),
+        None,
+    ]
 
 
 def test_a_time_after_the_year_9999_is_refused():

@@ -72,6 +72,43 @@ def test_a_further_cause_at_any_moment_renews_each_part_within_17_seconds(second
     assert {before, *(parts for _, parts in steps(renewals, second + 17))} == {0, 1, 2, 3, 4}
 
 
+def roll(sleep, stops):
+    """Return the announcements while Pods with this *sleep* begin to stop at the times *stops*."""
+    renewals, announced = begun(), []
+    renewals.put([("a", SERVICE)])
+    for now in stops:
+        announced += steps(renewals, now)
+        renewals.leave_stopping_pod("a", sleep, now)
+    return [*announced, *steps(renewals, stops[-1] + 50)]
+
+
+@pytest.mark.parametrize("sleep", [5, 10, 15, 30, 600])
+@pytest.mark.parametrize("apart", [0.05, 0.3, 0.9, 1.1, 2, 4, 7])
+def test_in_a_rollout_each_pod_loses_all_connections_within_three_fifths_of_its_sleep(sleep, apart):
+    stops = [number * apart for number in range(20)]
+    announced = roll(sleep, stops)
+    before = [0, *(parts for _, parts in announced)]
+    moves = [(now, max(parts, last)) for (now, parts), last in zip(announced, before, strict=False)]
+    for stop in stops:  # an earlier connection could still reach that Pod
+        quarters = {quarter for now, quarter in moves if stop + 0.999 <= now <= stop + 0.6 * sleep + 0.001}
+        assert quarters == {1, 2, 3, 4}
+
+
+@pytest.mark.parametrize(
+    ("sleep", "times"), [(5, [1, 1.1, 1.2, 1.3]), (30, [1, 3, 5, 7]), (600, [1, 3, 5, 7])]
+)
+def test_only_a_short_sleep_shortens_the_steps(sleep, times):
+    assert [now for now, _ in roll(sleep, [0])] == pytest.approx(times)
+
+
+def test_a_stopping_pod_neither_waits_for_a_later_renewal_nor_replaces_it():
+    renewals = begun("a", delay=DRAIN_NOTICE_SECONDS + 5)
+    renewals.leave_stopping_pod("a", 5, 0)
+    times, counts = zip(*steps(renewals, 50), strict=True)
+    assert counts == (1, 2, 3, 4, 3, 2, 1, 0)
+    assert times == pytest.approx([1, 1.1, 1.2, 1.3, 10, 12, 14, 16])
+
+
 def test_many_services_take_turns_and_all_leave_a_gateway_before_it_stops():
     renewals = begun(*map(str, range(600)), delay=DRAIN_NOTICE_SECONDS)
     announced = list(steps(renewals, DRAIN_SECONDS - 5))
