@@ -13,10 +13,11 @@ from peerd.explain import network
 from peerd.explain.caller import Caller
 from peerd.explain.facts import PodPort, Tree, condition, dig
 from peerd.explain.records import Chosen, behind_ztunnel
-from peerd.explain.steps import ASK_OPERATOR, Judgement, Result, Step, StepKind, failure, listed, warning
+from peerd.explain.steps import ASK_OPERATOR, Step, StepKind, ends_call, failure, listed, step_of
 from peerd.explain.view import View
 from peerd.model.address import TunnelProtocol, Workload
 from peerd.model.authorization import Action
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.problems.calls import CallProblem
 
 _Ports = Callable[[Workload], int]
@@ -34,12 +35,12 @@ def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int
             target = PodPort(view.context, each.namespace, each.name, port(each))
             to_test.setdefault((each.workload_name, port(each)), target)
 
-    def port_of(each: Workload) -> Judgement:
+    def port_of(each: Workload) -> Diagnostic:
         return _port(view, each, port(each), to_test.get((each.workload_name, port(each))))
 
     steps = list(_grouped(view, StepKind.PODS, chosen, port_of))
     steps[0] = msgspec.structs.replace(steps[0], to_test=tuple(to_test.values()))
-    reached = {each: share for each, share in chosen.items() if port_of(each).result is not Result.FAILED}
+    reached = {each: share for each, share in chosen.items() if not ends_call(port_of(each))}
     drops = network.to_pods(view, caller, StepKind.PODS, chosen, port)
     return [*drops, *steps, *policy_steps(view, caller, reached, port, called)]
 
@@ -51,41 +52,38 @@ def policy_steps(view: View, caller: Caller, chosen: Chosen, port: _Ports, calle
 
 
 def _grouped(
-    view: View, kind: StepKind, chosen: Chosen, judge: Callable[[Workload], Judgement]
+    view: View, kind: StepKind, chosen: Chosen, judge: Callable[[Workload], Diagnostic]
 ) -> Iterator[Step]:
     """Yield one step for all endpoints with the same judgement."""
-    groups: dict[Judgement, list[Workload]] = defaultdict(list)
+    groups: dict[Diagnostic, list[Workload]] = defaultdict(list)
     for workload in chosen:
         groups[judge(workload)].append(workload)
-    for (result, text, fix, code), workloads in groups.items():
+    for found, workloads in groups.items():
         names = tuple(each.name for each in workloads)
         share = sum((chosen[each] for each in workloads), Fraction())
-        yield Step(
-            kind, result, text.replace(_PODS, listed(names)), fix, view.cluster, share, names, code=code
-        )
+        step = step_of(found, kind, view.cluster, share)
+        yield msgspec.structs.replace(step, text=step.text.replace(_PODS, listed(names)), endpoints=names)
 
 
 # -- the port --------------------------------------------------------------------------------------------
 
 
-def _port(view: View, workload: Workload, port: int, target: PodPort | None) -> Judgement:
+def _port(view: View, workload: Workload, port: int, target: PodPort | None) -> Diagnostic:
     pod, place = view.pod(workload), f"port {port} of {_PODS}"
     has_ztunnel = behind_ztunnel(workload)
     if has_ztunnel and view.lacks_ztunnel(workload.node):
         return failure(CallProblem.NoZtunnelOnNode.of(workload.node, _PODS))
     if "//Pod/" not in workload.uid:
-        return Judgement(Result.UNKNOWN, f"only a call can show whether {place} answers, which is not a Pod")
+        return note(Level.UNKNOWN, f"only a call can show whether {place} answers, which is not a Pod")
     if pod is None:
-        return Judgement(Result.OK, f"the call goes to {place}")
+        return note(Level.OK, f"the call goes to {place}")
     return _program(pod, port, listens=True if target is None else view.objects.listening.get(target))
 
 
-def _program(pod: Tree, port: int, *, listens: bool | None) -> Judgement:
+def _program(pod: Tree, port: int, *, listens: bool | None) -> Diagnostic:
     place, declared = f"port {port} of {_PODS}", sorted(_declared(pod).values())
     if listens or (listens is None and port in declared):
-        return Judgement(
-            Result.OK, f"the call goes to {place}" + (", where a program listens" if listens else "")
-        )
+        return note(Level.OK, f"the call goes to {place}" + (", where a program listens" if listens else ""))
     fix = "set the Service's targetPort to the port of the program"
     if declared and port not in declared:
         fix += f" (its containers declare {listed(declared)})"
@@ -94,8 +92,8 @@ def _program(pod: Tree, port: int, *, listens: bool | None) -> Judgement:
         return failure(CallProblem.NothingListens.of(place, fix), is_sure=port not in declared)
     if declared:
         return failure(CallProblem.PortNotDeclared.of(place, fix), is_sure=False)
-    return Judgement(
-        Result.UNKNOWN, f"it is not known whether a program listens on {place}", "declare that port"
+    return note(
+        Level.UNKNOWN, f"it is not known whether a program listens on {place}", fix="declare that port"
     )
 
 
@@ -127,15 +125,15 @@ def _is_probed(pod: Tree, port: int) -> bool:
 # -- policies --------------------------------------------------------------------------------------------
 
 
-def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> Judgement:
+def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> Diagnostic:
     if workload.native_tunnel or view.has_sidecar(workload):
-        return Judgement(
-            Result.UNKNOWN, f"the sidecar of {_PODS} judges the call", "see `istioctl x authz check`"
+        return note(
+            Level.UNKNOWN, f"the sidecar of {_PODS} judges the call", fix="see `istioctl x authz check`"
         )
     if workload.tunnel_protocol is TunnelProtocol.NONE:
-        return warning(CallProblem.CalledPodOutsideMesh.of(_PODS))
+        return CallProblem.CalledPodOutsideMesh.of(_PODS).as_warning()
     if not caller.workload.name:
-        return Judgement(Result.OK, "policies are judged for a named caller only")
+        return note(Level.OK, "policies are judged for a named caller only")
     connection = Connection(caller.identity, caller.address, next(iter(workload.addresses), None), port)
     answer = admission(workload, view.records.policies, connection)
     who, names, unread = _who(connection), _names(answer), _unread(view, workload)
@@ -144,13 +142,11 @@ def _policy(view: View, caller: Caller, workload: Workload, port: int, called: i
     doubt = _doubt_about_istiod(view, workload, answer, who)
     if answer.admitted:
         text = f"{names} allows {who}" if answer.policies else f"no policy restricts {who}"
-        return (
-            Judgement(Result.UNKNOWN, unread, ASK_OPERATOR) if unread else doubt or Judgement(Result.OK, text)
-        )
+        return note(Level.UNKNOWN, unread, fix=ASK_OPERATOR) if unread else doubt or note(Level.OK, text)
     return doubt or _refusal(view, workload, answer, connection, called)
 
 
-def _doubt_about_istiod(view: View, workload: Workload, answer: Admission, who: str) -> Judgement | None:
+def _doubt_about_istiod(view: View, workload: Workload, answer: Admission, who: str) -> Diagnostic | None:
     """Return a judgement if the answer depends on a policy that istiod may not give to its ztunnels."""
     applied = (each for each in view.records.policies if applies(each, workload) and not each.dry_run)
     deciding = [each for each in answer.policies if each.action is Action.DENY] or applied
@@ -158,12 +154,12 @@ def _doubt_about_istiod(view: View, workload: Workload, answer: Admission, who: 
     gap = next((each for each in problems if each.code in GAP_CODES), None)
     if gap is None:
         return None
-    result, verb = (Result.UNKNOWN, "admit") if answer.admitted else (Result.SUSPECT, "refuse")
+    level, verb = (Level.UNKNOWN, "admit") if answer.admitted else (Level.ERROR, "refuse")
     text = f"the policies {verb} {who}, but see {gap.object}, {gap.field}: {gap.message}"
-    return Judgement(result, text, gap.fix, gap.code)
+    return note(level, text, fix=gap.fix, code=gap.code, is_sure=False)
 
 
-def _undecided(view: View, workload: Workload, answer: Admission, connection: Connection) -> Judgement:
+def _undecided(view: View, workload: Workload, answer: Admission, connection: Connection) -> Diagnostic:
     """Judge a connection whose trust domain or source address is not known."""
     who = connection.identity
     if who is not None and not who.trust_domain:
@@ -177,9 +173,9 @@ def _undecided(view: View, workload: Workload, answer: Admission, connection: Co
             return failure(problem, is_sure=False)
         if guess.admitted is not None:
             text = f"{_names(answer)} allows {_who(connection)} only in some trust domains"
-            return Judgement(Result.UNKNOWN, text, ASK_OPERATOR)
+            return note(Level.UNKNOWN, text, fix=ASK_OPERATOR)
     text = f"{_names(answer)} depends on the source address, which is that of {view.cluster}'s gateway"
-    return Judgement(Result.UNKNOWN, text, "name the caller by its principal")
+    return note(Level.UNKNOWN, text, fix="name the caller by its principal")
 
 
 def _who(connection: Connection) -> str:
@@ -191,7 +187,7 @@ def _who(connection: Connection) -> str:
 
 def _refusal(
     view: View, workload: Workload, answer: Admission, connection: Connection, called: int
-) -> Judgement:
+) -> Diagnostic:
     first, who, names, port = answer.policies[0], _who(connection), _names(answer), connection.port
     if first.name == STATIC_STRICT or first.name.startswith(CONVERTED_PREFIX):
         return failure(CallProblem.StrictModeRefuses.of())

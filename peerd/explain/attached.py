@@ -21,10 +21,11 @@ from peerd.derive.policy.targets import (
 from peerd.explain.facts import Call, dig
 from peerd.explain.name import is_ordinary
 from peerd.explain.request import Answer, Request, policy_matches, route_matches
-from peerd.explain.steps import Judgement, Result, failure, listed, percent
+from peerd.explain.steps import failure, listed, percent
 from peerd.explain.view import View
 from peerd.model import keys
 from peerd.model.address import Service, Workload
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.kube.attached import ATTACHED_KINDS, Attached, can_refuse
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY
@@ -65,7 +66,7 @@ def gateway_name(pod: Workload, view: View) -> str:
     return str(dig(view.pod(pod), "metadata", "labels", keys.GATEWAY_NAME) or pod.canonical_name)
 
 
-def judge_policies(service: Service | None, pod: Workload, request: Request, view: View) -> Judgement | None:
+def judge_policies(service: Service | None, pod: Workload, request: Request, view: View) -> Diagnostic | None:
     """Judge *request* at the waypoint with this *pod*. Without policies, there is no judgement."""
     name = gateway_name(pod, view)
     targets = {Place(GATEWAY, pod.namespace, name), *(() if service is None else (target_of(service, view),))}
@@ -93,17 +94,15 @@ def judge_policies(service: Service | None, pod: Workload, request: Request, vie
     ]
     if doubts:
         fix = "if requests get status 401 or 403, look there" if request.is_described else _DESCRIBE
-        return Judgement(Result.UNKNOWN, f"only the waypoint can judge {listed(doubts)}", fix)
+        return note(Level.UNKNOWN, f"only the waypoint can judge {listed(doubts)}", fix=fix)
     if unread:
         text = f"the waypoint may have policies in namespace {unread[0]}, which were not read"
-        return Judgement(Result.UNKNOWN, text)
+        return note(Level.UNKNOWN, text)
     namespace = pod.namespace if service is None else service.namespace
     if hidden := [kind for kind in _DECIDING_KINDS if not view.objects.has(kind, namespace)]:
-        return Judgement(
-            Result.UNKNOWN, f"you may not list the kind {listed(hidden)} in namespace {namespace}"
-        )
+        return note(Level.UNKNOWN, f"you may not list the kind {listed(hidden)} in namespace {namespace}")
     text = f"{allowed[0]} allows {what}" if allowed else f"no policy refuses {what}"
-    return Judgement(Result.OK, f"at the waypoint, {text}") if answers else None
+    return note(Level.OK, f"at the waypoint, {text}") if answers else None
 
 
 def _other_policies(view: View, targets: set[Place], request: Request) -> Iterator[str]:
@@ -142,7 +141,7 @@ def backends_of(call: Call, views: Iterable[View]) -> list[str]:
     return list(dict.fromkeys(hosts))
 
 
-def choose_rule(routes: list[TrafficObject], request: Request) -> tuple[Judgement, RouteRule | None]:
+def choose_rule(routes: list[TrafficObject], request: Request) -> tuple[Diagnostic, RouteRule | None]:
     """Return what *routes* do with the request, and the rule that sends it on, if that is known."""
     rules = in_order(routes)
     # A port without any rule has the default route.
@@ -155,8 +154,8 @@ def choose_rule(routes: list[TrafficObject], request: Request) -> tuple[Judgemen
         if is_unclear or answer is Answer.PERHAPS or (answer and not total):
             fix = "explain the names of its backends" if request.is_described else _DESCRIBE
             text = f"only the waypoint knows what {route} does with {request}"
-            return Judgement(Result.UNKNOWN, text, fix), None
+            return note(Level.UNKNOWN, text, fix=fix), None
         if answer is Answer.YES:
             parts = (f"{each} ({percent(Fraction(each.weight, total))})" for each in rule.backends)
-            return Judgement(Result.OK, f"{route} sends {request} to {listed(parts)}"), rule
+            return note(Level.OK, f"{route} sends {request} to {listed(parts)}"), rule
     return failure(CallProblem.NoRouteMatches.of(listed(routes), request)), None

@@ -3,7 +3,7 @@
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.explain.facts import Call, Tree, dig
 from peerd.explain.records import behind_ztunnel, identity_of
-from peerd.explain.steps import Result, Step, StepKind, failure
+from peerd.explain.steps import Result, Step, StepKind, failure, step_of
 from peerd.explain.view import View
 from peerd.model.address import NetworkMode, TunnelProtocol, Workload
 from peerd.model.identity import SpiffeId
@@ -40,7 +40,7 @@ def find_caller(call: Call, home: View) -> tuple[Caller | None, Step]:
         return None, home.fails(StepKind.CALLER, CallProblem.CallerNotRunning.of(name, phase))
     if workload is None:
         judgement = failure(CallProblem.CallerUnknown.of(name, call.namespace), is_sure=False)
-        return None, judgement.at(StepKind.CALLER, home.cluster)
+        return None, step_of(judgement, StepKind.CALLER, home.cluster)
     return _known(name, workload, home)
 
 

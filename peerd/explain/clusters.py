@@ -7,17 +7,17 @@ from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, targ
 from peerd.explain.steps import (
     ASK_OPERATOR,
     Destination,
-    Judgement,
     Result,
     Step,
     StepKind,
     failure,
     listed,
     percent,
+    step_of,
 )
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.links import PeerProblem
 from peerd.model.problems.paths import PathProblem
@@ -73,17 +73,23 @@ def clusters_step(service: Service, port: int, chosen: Mapping[str, Chosen], hom
 def gateway_step(service: Service | None, port: int, chosen: Chosen, home: View, caller: Workload) -> Step:
     """Return the path to the *chosen* endpoints, which are in one other cluster or network."""
     first, judgement = next(iter(chosen)), _path(service, port, list(chosen), home)
-    if judgement.result is Result.OK:
-        text = judgement.text + _local_hop(first, caller, home)
-        judgement = (
-            lossy_path(first.cluster_id, text) if _is_lossy(first, home) else Judgement(Result.OK, text)
-        )
-    return judgement.at(StepKind.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction()))
+    if judgement.severity is Level.OK:
+        text = judgement.message + _local_hop(first, caller, home)
+        judgement = lossy_path(first.cluster_id, text) if _is_lossy(first, home) else note(Level.OK, text)
+    return step_of(
+        judgement, StepKind.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction())
+    )
 
 
-def lossy_path(cluster: str, *details: str) -> Judgement:
+def lossy_path(cluster: str, *details: str) -> Diagnostic:
     text = "; ".join([f"the path to {cluster} loses packets", *details])
-    return Judgement(Result.SUSPECT, text, LOSS_FIX.format(cluster=cluster), PathProblem.PeerPathIsLossy.code)
+    return note(
+        Level.ERROR,
+        text,
+        fix=LOSS_FIX.format(cluster=cluster),
+        code=PathProblem.PeerPathIsLossy.code,
+        is_sure=False,
+    )
 
 
 def _is_lossy(endpoint: Workload, home: View) -> bool:
@@ -135,7 +141,7 @@ def _local_hop(endpoint: Workload, caller: Workload, home: View) -> str:
     return f"; it takes the local hop at {listed(replicas)}, which retries if that fails"
 
 
-def _path(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Judgement:
+def _path(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Diagnostic:
     first = endpoints[0]
     cluster, link = first.cluster_id, home.served.link(first.cluster_id)
     gateways = [each.network_gateway for each in endpoints if each.network_gateway is not None]
@@ -149,11 +155,9 @@ def _path(service: Service | None, port: int, endpoints: list[Workload], home: V
         cause = f"no gateway into network {first.network} is known"
         return failure(CallProblem.NoPathToCluster.of(cause, CHECK))
     elif cluster in {"", home.cluster}:
-        return Judgement(Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known")
+        return note(Level.UNKNOWN, f"what lies behind {places} in network {first.network} is not known")
     if link is not None and bars_importer(link.error) and first.network != home.served.network:
-        return Judgement(
-            Result.FAILED, link.error, code=PeerProblem.PeerRefused.code
-        )  # the peer says the fix
+        return note(Level.ERROR, link.error, code=PeerProblem.PeerRefused.code)  # the peer says the fix
     if (fault := _failed_probes(cluster, silent, home)) is not None:
         return failure(fault)
     is_member = service is not None and any(to.service == service.resource_name for to in first.services)
@@ -161,4 +165,4 @@ def _path(service: Service | None, port: int, endpoints: list[Workload], home: V
         return failure(CallProblem.ClusterLacksPort.of(cluster, port))
     if link is not None and link.state != "live":
         path += f"; the link is {link.state}, so what is known of {cluster} may be out of date"
-    return Judgement(Result.OK, path)
+    return note(Level.OK, path)

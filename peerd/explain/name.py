@@ -12,7 +12,7 @@ from peerd.derive.names.scope import SHARING_LABEL
 from peerd.explain.facts import Call, dig
 from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, object_of, service_of
 from peerd.explain.sharing import Cause, asks_for_no_name, not_shared
-from peerd.explain.steps import ASK_OPERATOR, Result, Step, StepKind, failure, listed
+from peerd.explain.steps import ASK_OPERATOR, Result, Step, StepKind, failure, listed, step_of
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
 from peerd.model.audience import EVERYBODY, NOBODY
@@ -192,7 +192,7 @@ def _unresolved_global(call: Call, home: View, others: Sequence[View]) -> Step:
     if not is_sure and not any(far.sees(place[0]) and far.objects.get("Service", *place) for far in others):
         return hidden(call, home)
     problem = CallProblem.NameDoesNotResolve.of(call.host, *next(_of_global(call, home, others)))
-    return failure(problem, is_sure=is_sure).at(StepKind.NAME, home.cluster)
+    return step_of(failure(problem, is_sure=is_sure), StepKind.NAME, home.cluster)
 
 
 def exporters(call: Call, home: View, others: Sequence[View]) -> dict[str, Service]:

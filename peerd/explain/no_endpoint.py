@@ -10,7 +10,7 @@ from peerd.explain.hostnames import object_of
 from peerd.explain.name import CALL_ORDINARY_NAME, closed, misjudged, not_offered
 from peerd.explain.records import own_port
 from peerd.explain.sharing import Cause, not_shared, spans_clusters, stays_here
-from peerd.explain.steps import Result, Step, StepKind, failure
+from peerd.explain.steps import Result, Step, StepKind, failure, step_of
 from peerd.explain.unready import why_unready
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service
@@ -98,7 +98,7 @@ def _peers_left_out(service: Service, home: View) -> Cause | None:
 
 
 def _no_path(cluster: str, cause: Cause) -> Step:
-    return failure(CallProblem.NoPathToCluster.of(*cause)).at(StepKind.CLUSTERS, cluster, Fraction())
+    return step_of(failure(CallProblem.NoPathToCluster.of(*cause)), StepKind.CLUSTERS, cluster, Fraction())
 
 
 def _closed_in(far: View | None, called: Service, port: int) -> _Ranked | None:
@@ -120,7 +120,7 @@ def _of_peer(cluster: str, share: Share | None, service: Service, port: int, hom
         problem = CallProblem.NoPathToCluster.of(f"{cluster} {share.text}", _FIXES.get(share.reason, CHECK))
         of_link = home.served.problems_of(f"Gateway/{share.link}") if share.reason in REFUSALS else ()
         problem = next((each for each in of_link if each.field == TRUST_DOMAIN.field), problem)
-    return _CLEAR, failure(problem).at(StepKind.GATEWAY, cluster, Fraction())
+    return _CLEAR, step_of(failure(problem), StepKind.GATEWAY, cluster, Fraction())
 
 
 def _inside(cluster: str, far: View | None, called: Service, port: int, home: View) -> _Ranked:
@@ -128,7 +128,7 @@ def _inside(cluster: str, far: View | None, called: Service, port: int, home: Vi
     if far is None or service is None:
         text = f"{cluster} offers no ready endpoint for port {port}"
         problem = CallProblem.NoUsableEndpoint.of(text, unseen(cluster, home, far))
-        return _UNSEEN, failure(problem).at(StepKind.PODS, cluster, Fraction())
+        return _UNSEEN, step_of(failure(problem), StepKind.PODS, cluster, Fraction())
     for address in far.records.waypoints(service):
         if not waypoint.pods(far, None, address):
             return _CLEAR, waypoint.down(far, address, Fraction())

@@ -3,10 +3,11 @@
 from collections.abc import Iterable
 from enum import StrEnum
 from fractions import Fraction
-from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from peerd.explain.facts import PodPort
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some
 from peerd.model.problems.paths import PathProblem
 from peerd.model.record import Record
@@ -36,24 +37,13 @@ class Result(StrEnum):
     FAILED = "failed"
 
 
-class Judgement(NamedTuple):
-    """What happens to a call. Where it happens, and to how many calls, makes it a `Step`."""
-
-    result: Result
-    text: str
-    fix: str = ""
-    code: str = ""
-
-    def at(self, kind: StepKind, cluster: str, share: Fraction = Fraction(1)) -> "Step":
-        return Step(kind, self.result, self.text, self.fix, cluster, share, code=self.code)
+def failure(problem: Diagnostic, *, is_sure: bool = True) -> Diagnostic:
+    """Return a problem that ends the call, whatever its severity is elsewhere."""
+    return replace(problem, severity=Level.ERROR, is_sure=is_sure)
 
 
-def failure(problem: Diagnostic, *, is_sure: bool = True) -> Judgement:
-    return Judgement(Result.FAILED if is_sure else Result.SUSPECT, problem.message, problem.fix, problem.code)
-
-
-def warning(problem: Diagnostic) -> Judgement:
-    return Judgement(Result.WARNING, problem.message, problem.fix, problem.code)
+def ends_call(found: Diagnostic) -> bool:
+    return found.severity is Level.ERROR and found.is_sure
 
 
 class Destination(Record, frozen=True):
@@ -84,6 +74,13 @@ class Step(Record, frozen=True):
     def is_lossy(self) -> bool:
         """Whether lost packets fail some of its calls by chance. The others go on."""
         return self.code == PathProblem.PeerPathIsLossy.code
+
+
+def step_of(found: Diagnostic, kind: StepKind, cluster: str, share: Fraction = Fraction(1)) -> Step:
+    """Return the step at which *share* of the calls meet what was *found*."""
+    failed = Result.FAILED if found.is_sure else Result.SUSPECT
+    result = failed if found.severity is Level.ERROR else Result(found.severity.value)
+    return Step(kind, result, found.message, found.fix, cluster, share, code=found.code)
 
 
 class Explanation(Record, frozen=True):

@@ -27,7 +27,7 @@ from peerd.explain.records import (
     target_port,
 )
 from peerd.explain.request import Request
-from peerd.explain.steps import Explanation, Result, Step, StepKind, listed
+from peerd.explain.steps import Explanation, Result, Step, StepKind, ends_call, listed, step_of
 from peerd.explain.view import View
 from peerd.model.address import AppProtocol, GatewayAddress, LoadBalancing, Mode, Service, Workload
 from peerd.model.audience import EVERYBODY
@@ -191,7 +191,7 @@ class _Trace:
             yield from self._onward(view, proxy, service, share)
             return
         judgement, rule = attached.choose_rule(routes, self._request(view, caller, service))
-        yield judgement.at(StepKind.WAYPOINT, view.cluster, share)
+        yield step_of(judgement, StepKind.WAYPOINT, view.cluster, share)
         if rule is None:
             return
         headers = self._headers | {each.name: each.value for each in rule.sets}
@@ -227,8 +227,8 @@ class _Trace:
     ) -> Generator[Step, None, bool]:
         """Yield what the policies of a waypoint say, and return whether the request may go on."""
         if judgement := attached.judge_policies(service, pod, self._request(view, caller, service), view):
-            yield judgement.at(StepKind.POLICY, view.cluster, share)
-        return judgement is None or judgement.result is not Result.FAILED
+            yield step_of(judgement, StepKind.POLICY, view.cluster, share)
+        return judgement is None or not ends_call(judgement)
 
     def to_backend(
         self, view: View, proxy: Caller, called: Service, backend: Backend, share: Fraction
@@ -339,7 +339,7 @@ class _Trace:
         for cluster in others:
             yield from (drops := network.to_link(home, caller, cluster, part))
             if cluster in status.lossy:
-                yield lossy_path(cluster).at(StepKind.GATEWAY, cluster, part)
+                yield step_of(lossy_path(cluster), StepKind.GATEWAY, cluster, part)
             elif status.is_probed:
                 yield Step(StepKind.GATEWAY, Result.OK, "the status reports no fault", "", cluster, part)
             else:

@@ -10,7 +10,7 @@ from peerd.derive.local.entry_facts import runs_sidecar
 from peerd.explain.facts import Call, Objects, Served, Tree, dig
 from peerd.explain.hostnames import GLOBAL_DOMAINS, object_of
 from peerd.explain.records import Records
-from peerd.explain.steps import Result, Step, StepKind, failure, warning
+from peerd.explain.steps import Result, Step, StepKind, failure, step_of
 from peerd.model.address import Service, Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import WorkloadEntry
@@ -109,10 +109,10 @@ class View:
         return Step(kind, result, text, fix, self.cluster, share)
 
     def fails(self, kind: StepKind, problem: Diagnostic, share: Fraction = Fraction(1)) -> Step:
-        return failure(self._fitted(problem)).at(kind, self.cluster, share)
+        return step_of(failure(self._fitted(problem)), kind, self.cluster, share)
 
     def warns(self, kind: StepKind, problem: Diagnostic, share: Fraction = Fraction(1)) -> Step:
-        return warning(self._fitted(problem)).at(kind, self.cluster, share)
+        return step_of(self._fitted(problem).as_warning(), kind, self.cluster, share)
 
     def _fitted(self, problem: Diagnostic) -> Diagnostic:
         """Choose the fix for this cluster's mode, which only peerd can tell."""

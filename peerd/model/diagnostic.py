@@ -1,7 +1,8 @@
-"""A problem in the user's configuration, with the fix."""
+"""The one record for all that peerd and its commands report: a problem with its fix, or a good result."""
 
 from enum import Enum
 from functools import total_ordering
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -16,7 +17,7 @@ INVENTORY_PLACE = "inventory "
 
 @total_ordering
 class Level(Enum):
-    """The severity of a problem, and of a finding of the page or of `check`. Worse levels are greater."""
+    """The severity of a diagnostic. Worse levels are greater."""
 
     INFO = "info"  # there is nothing to judge
     OK = "ok"
@@ -32,7 +33,7 @@ _RANKS = {level: rank for rank, level in enumerate(Level)}
 
 
 class Diagnostic(Record, frozen=True, order=True):
-    """One problem of one object. Only the catalogue, peerd/model/problems, makes these records."""
+    """One result about one thing. The catalogue, peerd/model/problems, makes those that have a code."""
 
     object: str  # `<Kind>/<namespace>/<name>` or `<Kind>/<name>`
     field: str  # its path, such as `spec.addresses[0]`
@@ -46,6 +47,18 @@ class Diagnostic(Record, frozen=True, order=True):
     code: str = UNLISTED
     clusters: tuple[str, ...] = ()  # if it concerns only some other clusters
     manifest: str = ""  # the YAML of an object that solves the problem
+    # The page and the commands add these (`PRINTED_FIELDS`):
+    state: str = ""  # a word or two for the badge on the page
+    reason: str = ""  # the cause, if `message` tells only the effect
+    since: str = ""  # RFC 3339
+    works: str = ""  # what still works meanwhile
+    details: tuple[str, ...] = ()  # lines for `--verbose`
+    other_fixes: tuple[str, ...] = ()  # in a merged report: the fixes for the other clusters
+    is_sure: bool = True
+
+    @property
+    def fixes(self) -> tuple[str, ...]:
+        return tuple(filter(None, (self.fix, *self.other_fixes)))
 
     @property
     def status_text(self) -> str:
@@ -59,3 +72,11 @@ class Diagnostic(Record, frozen=True, order=True):
     def __str__(self) -> str:
         place = f"{self.where}: " if self.where else ""
         return f"{place}{self.object}: {self.field}: {self.message}; {self.fix}"
+
+
+PRINTED_FIELDS = frozenset({"state", "reason", "since", "works", "details", "other_fixes", "is_sure"})
+
+
+def note(severity: Level, message: str, obj: str = "", field: str = "", **more: Any) -> Diagnostic:
+    """Return a diagnostic that has no entry in the catalogue. *more* sets further fields."""
+    return replace(Diagnostic(obj, field, message, "", severity, code=""), **more)

@@ -17,7 +17,7 @@ class CallState(StrEnum):
     MOVED = "moved"
 
     @property
-    def level(self) -> Level:
+    def severity(self) -> Level:
         return Level.WARNING if self in {CallState.NO_ENDPOINTS, CallState.MOVED} else Level.ERROR
 
     @property

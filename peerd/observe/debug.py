@@ -10,7 +10,7 @@ from peerd import __version__
 from peerd.identity.holders import Outdated
 from peerd.inventories.keeper import InventoryView
 from peerd.model.audience import EVERYBODY, KnownCluster
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import PRINTED_FIELDS, Diagnostic
 from peerd.model.federation import (
     SUCCESSION_CAPABILITY,
     GatewayNamespaces,
@@ -294,8 +294,9 @@ def connections(snapshot: Snapshot) -> dict[str, Any]:
     }
 
 
-def diagnostics(snapshot: Snapshot) -> tuple[Diagnostic, ...]:
-    return snapshot.diagnostics
+def diagnostics(snapshot: Snapshot) -> list[dict[str, Any]]:
+    rows = map(msgspec.to_builtins, snapshot.diagnostics)
+    return [{field: value for field, value in row.items() if field not in PRINTED_FIELDS} for row in rows]
 
 
 def overview(snapshot: Snapshot) -> dict[str, Any]:

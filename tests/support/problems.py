@@ -79,4 +79,4 @@ def _assert_shown(problem):
     html = page(Facts(page_facts.snapshot(diagnostics=(problem,)), page_facts.NAMES), Choice({})).decode()
     assert re.findall(rf'"badge (\w+)"><span[^>]*>.</span> {problem.code}<', html) == [problem.severity.value]
     findings = [each for line in checked_facts.checked("", problem) for each in line.findings if each.code]
-    assert [(each.code, each.level) for each in findings] == [(problem.code, problem.severity)]
+    assert [(each.code, each.severity) for each in findings] == [(problem.code, problem.severity)]

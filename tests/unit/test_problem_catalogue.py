@@ -57,10 +57,10 @@ def test_status_dashboard_and_check_judge_a_lost_peer_alike(state):
     _, checked = one(peers(east, mesh(east)))
     (shown,) = verdicts.peer(page_facts.peer("west", PeerState(state), "why"), page_facts.HEALTHY)
     status = _connected(PeerFacts(PeerState(state), error="why")).message
-    assert status.endswith(f"[{checked.level.value} {checked.code}]")
-    assert shown.level is checked.level
-    assert checked.code in shown.reason
-    assert f"; {shown.advice} [" in status
+    assert status.endswith(f"[{checked.severity.value} {checked.code}]")
+    assert shown.severity is checked.severity
+    assert checked.code in shown.message
+    assert f"; {shown.fix} [" in status
 
 
 @pytest.mark.parametrize(
@@ -74,5 +74,5 @@ def test_dashboard_and_check_judge_a_fault_that_no_dial_sees_alike(way):
     status[-1] = condition(status[-1]["type"], "False", reason=way.value[0])
     _, checked = one(dial_findings(east, mesh(east), "dataPlane"))
     shown = verdicts.peer(west, page_facts.snapshot(paths={west.key: way}))[0]
-    assert (shown.level, shown.advice) == (checked.level, checked.fix)
-    assert checked.code in shown.reason
+    assert (shown.severity, shown.fix) == (checked.severity, checked.fix)
+    assert checked.code in shown.message

@@ -34,7 +34,7 @@ def _item(change: Change, now: float, choice: Choice) -> Markup:
     cluster: Content = name(change.cluster)
     if change.link:
         cluster = element("a", cluster, href=choice.view(peer=change.link))
-    text = "; ".join(verdict.reason for verdict in change.verdicts if verdict.reason)
+    text = "; ".join(verdict.message for verdict in change.verdicts if verdict.message)
     hosts = [each if "." not in each else each.partition("/")[2] for each in change.names]
     names = element("small", "for ", name(some(hosts, change.count))) if hosts else ""
     return element(

@@ -8,13 +8,12 @@ from hashlib import sha256
 from urllib.parse import quote
 
 from peerd.derive.routing_reports.served_names import ServedNames
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.observe.debug import Snapshot
 from peerd.observe.page.history import Change
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose, style_sheet
 from peerd.observe.page.style import CSS
 from peerd.observe.page.table import Choice, Table
-from peerd.observe.page.verdicts import Verdict
 from peerd.observe.ztunnels import MissingZtunnel
 
 _HASH = b64encode(sha256(CSS.encode()).digest()).decode()
@@ -76,9 +75,9 @@ def document(
     return f"<!doctype html>\n{element('html', head, body, lang='en')}\n".encode()
 
 
-def sentence(state: Verdict, problems: Table) -> Markup:
+def sentence(state: Diagnostic, problems: Table) -> Markup:
     """Return the summary of a view about one thing."""
-    text = f"{state.word[0].upper()}{state.word[1:]}{': ' if state.reason else ''}{state.reason}."
+    text = f"{state.state[0].upper()}{state.state[1:]}{': ' if state.message else ''}{state.message}."
     link = element("a", "problems in objects", href=f"#{problems.id}")
     return join(prose(text), (" There are ", link, ".") if problems.rows else "")
 

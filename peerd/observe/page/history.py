@@ -13,15 +13,15 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.routing import USUAL, CallShare, ClusterRoute, Effect, Reason
 from peerd.observe.page import verdicts
-from peerd.observe.page.verdicts import Paths, Verdict
+from peerd.observe.page.verdicts import Paths, badge
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 from peerd.publish.probe_noise import STANDING_BY
 
 _LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.INFO}
-_BACK = Verdict(Level.OK, "back", "it gets its usual calls again")
-_MENDED = Verdict(Level.OK, "mended", "other clusters reach its Pods again")
-_UNLINKED = Verdict(Level.INFO, "unlinked", "its Gateway is gone, or no longer usable")
+_BACK = badge(Level.OK, "back", "it gets its usual calls again")
+_MENDED = badge(Level.OK, "mended", "other clusters reach its Pods again")
+_UNLINKED = badge(Level.INFO, "unlinked", "its Gateway is gone, or no longer usable")
 
 
 class Change(Record, frozen=True):
@@ -30,7 +30,7 @@ class Change(Record, frozen=True):
     time: float
     cluster: str
     link: str  # the key of its istio-remote Gateway; empty for this cluster
-    verdicts: tuple[Verdict, ...]
+    verdicts: tuple[Diagnostic, ...]
     names: tuple[str, ...] = ()  # the first of them, as `<namespace>/<host>` or `<namespace>/<Service>`
     count: int = 0
 
@@ -68,17 +68,17 @@ class History:
                 _add(self._of_peers, Change(self._clock.time(), before[0], str(key), (_UNLINKED,)))
             return
         cluster, state = peer.cluster or key.name, verdicts.peer(peer, paths)
-        words = [verdict.word for verdict in state]
+        words = [verdict.state for verdict in state]
         # The steps of a new connection are no news, but the loss of the old connection is.
         is_lost = before is not None and peer.status.state is PeerState.CONNECTING
-        if (state[0].level is not Level.UNKNOWN or is_lost) and (before is None or words != before[1]):
+        if (state[0].severity is not Level.UNKNOWN or is_lost) and (before is None or words != before[1]):
             self._peers[key] = cluster, words
-            news = tuple(each for each in state if each.level is not Level.OK) or state
+            news = tuple(each for each in state if each.severity is not Level.OK) or state
             _add(self._of_peers, Change(self._clock.time(), cluster, str(key), news))
 
     def committed(self, commit: Commit, *, is_starting: bool) -> None:
         """While peerd *is_starting*, it has only a part of its objects, so changes mean nothing."""
-        groups: dict[tuple[str, str, Verdict], list[str]] = defaultdict(list)
+        groups: dict[tuple[str, str, Diagnostic], list[str]] = defaultdict(list)
         for (name, link), each in commit.routes:
             before = self._routes.pop((name, link), None)
             if each is not None:
@@ -98,24 +98,22 @@ class History:
             first = tuple(sorted(names)[: CHANGE_NAMES.value])
             _add(self._of_names, Change(self._clock.time(), cluster, link, (verdict,), first, len(names)))
 
-    def _of_change(self, name: str, old: CallShare, new: CallShare) -> Verdict | None:
+    def _of_change(self, name: str, old: CallShare, new: CallShare) -> Diagnostic | None:
         """Judge the change of one cluster's route. Only a change that moves or fails calls is a warning."""
         if (old.text, old.effect, old.is_called) == (new.text, new.effect, new.is_called):
             return None
         text = f"it {new.text}" + (f"; its share was {old.percent:g} %" if old.part else "")
         if new.is_called and not old.is_called and old.reason in STANDING_BY and not new.last:
             is_failover = name in (self._names.troubles or ())
-            return Verdict(
+            return badge(
                 Level.WARNING if is_failover else Level.INFO, "takes over", f"it stood by; now {text}"
             )
         if new == USUAL and old.reason is not Reason.SERVING:
             return _BACK
         word = new.reason.replace("-", " ")
         if new.effect is Effect.MOVED and not new.is_called:
-            return (
-                Verdict(Level.WARNING, "dropped", text) if old.is_called else Verdict(Level.INFO, word, text)
-            )
-        return Verdict(Level.ERROR if new.is_called_despite_loss else _LEVELS[new.effect], word, text)
+            return badge(Level.WARNING, "dropped", text) if old.is_called else badge(Level.INFO, word, text)
+        return badge(Level.ERROR if new.is_called_despite_loss else _LEVELS[new.effect], word, text)
 
 
 def _add(changes: deque[Change], change: Change) -> None:
@@ -124,7 +122,7 @@ def _add(changes: deque[Change], change: Change) -> None:
     changes.append(change)
 
 
-def _of_obstacles(obstacles: tuple[Diagnostic, ...]) -> Verdict:
+def _of_obstacles(obstacles: tuple[Diagnostic, ...]) -> Diagnostic:
     first = obstacles[0]
     word = "no endpoints" if first.severity is Level.INFO else "not reachable"
-    return Verdict(first.severity, word, first.message)
+    return badge(first.severity, word, first.message)

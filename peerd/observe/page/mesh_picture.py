@@ -5,10 +5,9 @@ from math import cos, hypot, pi, sin
 from typing import NamedTuple
 from unicodedata import east_asian_width
 
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import printable
 from peerd.observe.page.markup import Markup, element
-from peerd.observe.page.verdicts import Verdict
 
 _WIDTH, _HEIGHT = 440, 344
 _MIDDLE = (_WIDTH / 2, _HEIGHT / 2)
@@ -26,7 +25,7 @@ class Site(NamedTuple):
 
     id: str
     label: str
-    verdict: Verdict
+    verdict: Diagnostic
 
 
 class DrawnLink(NamedTuple):
@@ -52,7 +51,7 @@ def draw_mesh(own: Site, others: Sequence[Site], links: Iterable[DrawnLink]) -> 
     known = [link for link in links if {link.start, link.end} <= places.keys()]
     lines = [_line(places[link.start], places[link.end], link.level) for link in known]
     boxes = [_box(site, places[site.id]) for site in (own, *others)]
-    text = "; ".join(f"{site.label}: {site.verdict.word}" for site in others) or "no other cluster"
+    text = "; ".join(f"{site.label}: {site.verdict.state}" for site in others) or "no other cluster"
     return element(
         "svg",
         element("title", f"{own.label} and its peers", id="mesh-title"),
@@ -76,7 +75,7 @@ def group(sites: Sequence[Site]) -> tuple[Site, ...]:
         return tuple(sites)
     states: dict[tuple[Level, str], list[Site]] = {}
     for site in sites:
-        states.setdefault((site.verdict.level, site.verdict.word), []).append(site)
+        states.setdefault((site.verdict.severity, site.verdict.state), []).append(site)
     return tuple(
         members[0]
         if len(members) == 1
@@ -123,7 +122,7 @@ def _box(site: Site, place: _Point) -> Markup:
     x, y = place
     return element(
         "g",
-        element("title", f"{site.label}: {site.verdict.word}"),
+        element("title", f"{site.label}: {site.verdict.state}"),
         element(
             "rect",
             x=f"{x - _BOX[0] / 2:.0f}",
@@ -134,9 +133,9 @@ def _box(site: Site, place: _Point) -> Markup:
         ),
         element("text", _short(site.label, _LETTERS[0]), x=f"{x:.0f}", y=f"{y - 3:.0f}", class_="label"),
         element(
-            "text", _short(site.verdict.word, _LETTERS[1]), x=f"{x:.0f}", y=f"{y + 15:.0f}", class_="word"
+            "text", _short(site.verdict.state, _LETTERS[1]), x=f"{x:.0f}", y=f"{y + 15:.0f}", class_="word"
         ),
-        class_=f"site {site.verdict.level.name.lower()}",
+        class_=f"site {site.verdict.severity.name.lower()}",
     )
 
 

@@ -19,7 +19,7 @@ from peerd.observe.page.change_list import draw_changes
 from peerd.observe.page.frame import Facts, document, sentence
 from peerd.observe.page.markup import Content, Markup, element, name, prose
 from peerd.observe.page.table import Choice, Row, Shown, Table, badges, draw, fact_list, reasons, section
-from peerd.observe.page.verdicts import Verdict
+from peerd.observe.page.verdicts import badge
 
 _RESULTS = {
     Result.OK: Level.OK,
@@ -50,7 +50,7 @@ def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -
     level = (
         Level.ERROR
         if explanation.fails
-        else max([Level.OK, state.level, *(row.level for row in problems.rows)])
+        else max([Level.OK, state.severity, *(row.level for row in problems.rows)])
     )
     return document(
         snapshot,
@@ -138,7 +138,7 @@ def _form(choice: Choice) -> Markup:
 
 
 def _step(step: Step) -> Markup:
-    verdict = Verdict(_RESULTS[step.result], step.result.value, step.text, step.fix)
+    verdict = badge(_RESULTS[step.result], step.result.value, step.text, step.fix)
     share = f", {percent(step.share)} of calls" if 0 < step.share < 1 else ""
     place = element("small", "in ", name(step.cluster), share)
     return element(
@@ -151,7 +151,7 @@ def _step(step: Step) -> Markup:
 
 def _clusters(served: ServedName, explanation: Explanation, choice: Choice) -> Table:
     destinations = {each.cluster: each for step in explanation.steps for each in step.destinations}
-    rows = [Row(verdicts.serving(each).level, each.cluster, each) for each in served.clusters]
+    rows = [Row(verdicts.serving(each).severity, each.cluster, each) for each in served.clusters]
     return Table(
         "clusters",
         "Clusters",
@@ -165,8 +165,8 @@ def _clusters(served: ServedName, explanation: Explanation, choice: Choice) -> T
 
 def _cluster(destinations: dict[str, Destination], choice: Choice, cluster: ServingCluster) -> Shown:
     destination, verdict = destinations.get(cluster.cluster), verdicts.serving(cluster)
-    if destination is not None and destination.reason != cluster.reason and verdict.level is Level.OK:
-        verdict = Verdict(Level.INFO, destination.reason.replace("-", " "), f"it {destination.text}")
+    if destination is not None and destination.reason != cluster.reason and verdict.severity is Level.OK:
+        verdict = badge(Level.INFO, destination.reason.replace("-", " "), f"it {destination.text}")
     cells = (
         "?" if cluster.healthy is None else f"{cluster.healthy:,}",
         "?" if destination is None else percent(destination.share),

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from peerd import __version__
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.troubles import CallState
 from peerd.observe.debug import Snapshot
 from peerd.observe.flows import Flow, State, mesh_traffic
@@ -18,7 +18,6 @@ from peerd.observe.page.mesh_picture import DrawnLink, Site, draw_mesh, group
 from peerd.observe.page.own_cluster import cluster_verdicts, readiness
 from peerd.observe.page.table import Choice, Table, age, badges, draw, fact_list, reasons
 from peerd.observe.page.traffic_table import traffic_table
-from peerd.observe.page.verdicts import Verdict
 from peerd.observe.traffic import MINUTES, Traffic
 from peerd.peering.core.session import PeerState
 
@@ -75,9 +74,11 @@ def _about_calls(snapshot: Snapshot) -> str:
     )
 
 
-def _summary(own: Iterable[tuple[str, Verdict]], shown: Sequence[Table], calls: str) -> tuple[Level, Markup]:
+def _summary(
+    own: Iterable[tuple[str, Diagnostic]], shown: Sequence[Table], calls: str
+) -> tuple[Level, Markup]:
     """Return the worst level, and one sentence with links to everything of that level."""
-    cluster = max(verdict.level for _, verdict in own)
+    cluster = max(verdict.severity for _, verdict in own)
     levels = [table.levels for table in shown]
     level = max((cluster, Level.OK, *chain.from_iterable(levels)))
     if level is Level.OK:
@@ -131,7 +132,7 @@ def _tools(choice: Choice, shown: Iterable[Table]) -> Markup:
     )
 
 
-def _cluster(snapshot: Snapshot, own: Iterable[tuple[str, Verdict]], picture: Markup) -> Markup:
+def _cluster(snapshot: Snapshot, own: Iterable[tuple[str, Diagnostic]], picture: Markup) -> Markup:
     facts: list[tuple[str, Content]] = [
         (title, join(badges(verdict), reasons((verdict,)))) for title, verdict in own
     ]
@@ -166,7 +167,9 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], flows: Iterabl
         Site(f"/{each.cluster}", each.cluster, verdicts.member(each)) for each in clusters if each.known_by
     ]
     around = group(sites)
-    links = [DrawnLink(own.id, site.id, site.verdict.level) for site in around if not site.id.startswith("/")]
+    links = [
+        DrawnLink(own.id, site.id, site.verdict.severity) for site in around if not site.id.startswith("/")
+    ]
     others = list(_links_of_others(around, clusters))
     if len(around) <= _FEW:
         links = _with_connections([*links, *others], (own, *around), flows)
@@ -202,7 +205,9 @@ def _with_connections(
         ]
         if not counts:
             return link
-        return link._replace(connections=sum(counts), traffic=max(verdicts.flow(each).level for each in both))
+        return link._replace(
+            connections=sum(counts), traffic=max(verdicts.flow(each).severity for each in both)
+        )
 
     return list(map(numbered, links))
 

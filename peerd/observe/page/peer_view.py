@@ -29,7 +29,7 @@ def peer_view(facts: Facts, peer: PeerSnapshot, path: PathFacts, choice: Choice)
         choice,
         ("Peer", cluster),
         (
-            max(Level.OK, state[0].level, *(row.level for row in problems.rows)),
+            max(Level.OK, state[0].severity, *(row.level for row in problems.rows)),
             sentence(state[0], problems),
         ),
         section("link", "Link", element("div", fact_list(control), fact_list(way), class_="cluster")),

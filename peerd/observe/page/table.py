@@ -10,9 +10,8 @@ from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
 from peerd.limits import PAGE_ROWS
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose
-from peerd.observe.page.verdicts import Verdict
 
 _SIGNS = {Level.ERROR: "✕", Level.WARNING: "!", Level.UNKNOWN: "?", Level.OK: "✓", Level.INFO: "–"}
 _LONG = 400  # longer texts are collapsed; a reason can have up to 4,096 characters
@@ -34,7 +33,7 @@ class Shown(NamedTuple):
 
     title: str
     detail: str
-    verdicts: Sequence[Verdict]
+    verdicts: Sequence[Diagnostic]
     cells: Sequence[Content]
     href: str = ""
     """The URL of the row's own view."""
@@ -103,25 +102,25 @@ def fact_list(facts: Iterable[tuple[str, Content]]) -> Markup:
     return element("dl", (join(element("dt", title), element("dd", value)) for title, value in facts))
 
 
-def badges(*verdicts: Verdict) -> Markup:
+def badges(*verdicts: Diagnostic) -> Markup:
     return join(
         element(
             "span",
-            element("span", _SIGNS[verdict.level], aria_hidden="true"),
-            f" {verdict.word}",
-            class_=f"badge {verdict.level.name.lower()}",
+            element("span", _SIGNS[verdict.severity], aria_hidden="true"),
+            f" {verdict.state}",
+            class_=f"badge {verdict.severity.name.lower()}",
         )
         for verdict in verdicts
     )
 
 
-def reasons(verdicts: Iterable[Verdict]) -> Markup:
+def reasons(verdicts: Iterable[Diagnostic]) -> Markup:
     parts: list[Markup] = []
     for verdict in verdicts:
-        if verdict.reason:
-            parts.append(_long(verdict.reason))
-        if verdict.advice:
-            parts.append(element("p", element("b", "To do: "), element("bdi", prose(verdict.advice))))
+        if verdict.message:
+            parts.append(_long(verdict.message))
+        if verdict.fix:
+            parts.append(element("p", element("b", "To do: "), element("bdi", prose(verdict.fix))))
     return join(*parts)
 
 

@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter
 
+from msgspec.structs import replace
+
 from peerd.derive.names.scope import SHARING_LABEL
 from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.limits import PAGE_NAMES, STATUS_NAMES
@@ -17,7 +19,7 @@ from peerd.observe.mesh import MeshCluster
 from peerd.observe.page import verdicts
 from peerd.observe.page.markup import Content, element, join, name
 from peerd.observe.page.table import Choice, Row, Shown, Table, age
-from peerd.observe.page.verdicts import Verdict
+from peerd.observe.page.verdicts import badge
 from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.peers import PeerSnapshot
 
@@ -35,7 +37,7 @@ def calls(snapshot: Snapshot, choice: Choice) -> Table:
     keys = sorted(
         troubles, key=lambda key: (troubles[key].state is CallState.MOVED, -troubles[key].since, key)
     )
-    rows = [Row(troubles[key].state.level, key, key) for key in keys]
+    rows = [Row(troubles[key].state.severity, key, key) for key in keys]
     return Table("calls", "Calls", "name", ("Name", "Since"), rows, show, "")
 
 
@@ -48,7 +50,7 @@ def peers(snapshot: Snapshot, choice: Choice) -> Table:
         ("Cluster", "Since", "Last heartbeat", "Round trip", "Loss", "Services", "Version"),
         [
             Row(
-                verdicts.peer(peer, snapshot)[0].level,
+                verdicts.peer(peer, snapshot)[0].severity,
                 f"{peer.cluster or peer.key.name} {peer.key.name} {peer.remote.network}",
                 peer,
             )
@@ -95,7 +97,7 @@ def refused(peer: PeerSnapshot) -> Table:
         lambda each: Shown(
             each[0],
             "",
-            (Verdict(Level.WARNING, "refused", each[1], "Correct it in the peer's cluster."),),
+            (badge(Level.WARNING, "refused", each[1], "Correct it in the peer's cluster."),),
             (),
         ),
         "All that it exports is imported.",
@@ -123,7 +125,7 @@ def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
             break
         served = names.get(key)
         if served is not None:
-            rows.append(Row(verdicts.served_name(served)[0].level, key, key))
+            rows.append(Row(verdicts.served_name(served)[0].severity, key, key))
             room -= 1 + len(served.clusters)
     command = f"kubectl label service NAME {SHARING_LABEL}"
     empty = f"No Service is shared yet. To share one, run `{command}` in each cluster."
@@ -141,7 +143,7 @@ def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
 def _shared_name(snapshot: Snapshot, names: ServedNames, choice: Choice, key: str) -> Shown:
     served = names.get(key)
     if served is None:  # this is the row "more names", or the name was removed after the table was made
-        return Shown(key, "", (Verdict(Level.UNKNOWN, "unknown", "search for a name to see it"),), ("",))
+        return Shown(key, "", (badge(Level.UNKNOWN, "unknown", "search for a name to see it"),), ("",))
     service = f"{kind_of_name(served.host, snapshot)} of Service {served.namespace}/{served.name}"
     state, href = verdicts.served_name(served), choice.view(name=key)
     return Shown(served.host, service, state, (_clusters(served),), href=href)
@@ -168,7 +170,9 @@ def _serving(cluster: ServingCluster) -> Sequence[Content]:
 
 def clients(snapshot: Snapshot, missing: Sequence[MissingZtunnel]) -> Table:
     now = snapshot.taken_at
-    absent = [Row(verdicts.ztunnel(each).level, f"{each.pod} {each.node} ztunnel", each) for each in missing]
+    absent = [
+        Row(verdicts.ztunnel(each).severity, f"{each.pod} {each.node} ztunnel", each) for each in missing
+    ]
     return Table(
         "clients",
         "Clients",
@@ -177,7 +181,7 @@ def clients(snapshot: Snapshot, missing: Sequence[MissingZtunnel]) -> Table:
         absent
         + [
             Row(
-                verdicts.client(stream, now).level,
+                verdicts.client(stream, now).severity,
                 f"{stream.proxy or stream.address} {stream.identity} {verdicts.client_kind(stream)}",
                 stream,
             )
@@ -210,7 +214,7 @@ def mesh_table(clusters: Sequence[MeshCluster], now: float) -> Table:
         "Whole mesh",
         "cluster",
         ("Cluster", "Heard", "Peers", "Names", "Problems"),
-        [Row(verdicts.member(cluster).level, cluster.cluster, cluster) for cluster in clusters],
+        [Row(verdicts.member(cluster).severity, cluster.cluster, cluster) for cluster in clusters],
         partial(_member, now),
         "No other cluster shares its view.",
     )
@@ -245,8 +249,7 @@ def problems(snapshot: Snapshot, diagnostics: Sequence[Diagnostic]) -> Table:
 
 def _problem(diagnostic: Diagnostic) -> Shown:
     field = element("code", name(diagnostic.field))
-    verdict = Verdict(diagnostic.severity, diagnostic.code, diagnostic.message, diagnostic.fix)
-    return Shown(diagnostic.object, diagnostic.where, (verdict,), (field,))
+    return Shown(diagnostic.object, diagnostic.where, (replace(diagnostic, state=diagnostic.code),), (field,))
 
 
 def _unless_unknown(snapshot: Snapshot, text: str) -> str:

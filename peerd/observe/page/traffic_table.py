@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some
 from peerd.model.traffic import UNKNOWN
 from peerd.observe.flows import Flow, MeshTraffic, Report, State
 from peerd.observe.page import verdicts
 from peerd.observe.page.table import Row, Shown, Table, age, size
-from peerd.observe.page.verdicts import Verdict
+from peerd.observe.page.verdicts import badge
 from peerd.observe.traffic import COUNT_EVERY, MINUTES, Traffic
 
 _COLUMNS = ("From and to", f"New connections in {MINUTES} min", "Failed", "Bytes there", "Bytes back", "Age")
@@ -18,7 +18,7 @@ _COLUMNS = ("From and to", f"New connections in {MINUTES} min", "Failed", "Bytes
 def traffic_table(traffic: MeshTraffic, own: Traffic | None, now: float) -> Table:
     rows = [
         Row(
-            verdict.level,
+            verdict.severity,
             " ".join(clusters),
             Shown(f"From and to {some(clusters)}", "", (verdict,), ("?", "?", "?", "?", "")),
         )
@@ -26,7 +26,7 @@ def traffic_table(traffic: MeshTraffic, own: Traffic | None, now: float) -> Tabl
         if clusters
     ]
     rows += (
-        Row(verdicts.flow(each).level, f"{each.pair.source} to {each.pair.destination}", each)
+        Row(verdicts.flow(each).severity, f"{each.pair.source} to {each.pair.destination}", each)
         for each in traffic.flows
     )
     return Table(
@@ -41,22 +41,22 @@ def traffic_table(traffic: MeshTraffic, own: Traffic | None, now: float) -> Tabl
     )
 
 
-def _faults(reports: Sequence[Report], own: Traffic | None) -> Iterator[tuple[list[str], Verdict]]:
+def _faults(reports: Sequence[Report], own: Traffic | None) -> Iterator[tuple[list[str], Diagnostic]]:
     """Yield the clusters that should have current and complete numbers but do not, by the reason."""
     ours, *others = reports
     if own is not None and (verdict := verdicts.traffic(own)) is not None:
         yield [ours.cluster], verdict
     yield (
         [each.cluster for each in others if each.state is State.FAILED],
-        Verdict(Level.UNKNOWN, "unknown", "counting fails there; the page of that cluster says why"),
+        badge(Level.UNKNOWN, "unknown", "counting fails there; the page of that cluster says why"),
     )
     yield (
         [each.cluster for each in reports if each.state is State.STALE],
-        Verdict(Level.UNKNOWN, "stale", "no new numbers arrive"),
+        badge(Level.UNKNOWN, "stale", "no new numbers arrive"),
     )
     yield (
         [each.cluster for each in others if each.totals.partial],
-        Verdict(Level.UNKNOWN, "incomplete", "some ztunnels there were not counted"),
+        badge(Level.UNKNOWN, "incomplete", "some ztunnels there were not counted"),
     )
 
 

@@ -2,7 +2,9 @@
 
 from collections.abc import Sequence
 
-from peerd.model.diagnostic import Diagnostic, Level
+from msgspec.structs import replace
+
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.kube.meta import ObjectKey
@@ -36,13 +38,8 @@ _MANY, _MOST = 0.05, 0.5
 _SOME = 10  # if fewer connections than this have failed, the verdict is only a warning
 
 
-class Verdict(Record, frozen=True):
-    """The state of one item on the page. `word` names the state; `advice` says what to do."""
-
-    level: Level
-    word: str
-    reason: str = ""
-    advice: str = ""
+def badge(severity: Level, state: str, message: str = "", fix: str = "") -> Diagnostic:
+    return note(severity, message, state=state, fix=fix)
 
 
 def see(check: str, advice: str) -> str:
@@ -60,24 +57,24 @@ _REACH_ZTUNNELS = (
 )
 
 
-def of_problem(word: str, problem: Diagnostic) -> Verdict:
+def of_problem(word: str, problem: Diagnostic) -> Diagnostic:
     """Return the verdict that shows a *problem* of the catalogue under a *word* of the page."""
-    return Verdict(problem.severity, word, f"{problem.message} ({problem.code})", problem.fix)
+    return replace(problem, state=word, message=f"{problem.message} ({problem.code})")
 
 
-def worst_first(*verdicts: Verdict) -> tuple[Verdict, ...]:
+def worst_first(*verdicts: Diagnostic) -> tuple[Diagnostic, ...]:
     """Sort verdicts, the worst first. The page shows the first verdict as the state of an item."""
-    return tuple(sorted(verdicts, key=lambda verdict: verdict.level, reverse=True))
+    return tuple(sorted(verdicts, key=lambda verdict: verdict.severity, reverse=True))
 
 
 # -- peers -----------------------------------------------------------------------------------------------
 
 
 _STATES = {
-    PeerState.CONNECTING: Verdict(Level.UNKNOWN, "connecting", "its first answer has not come yet"),
-    PeerState.SYNCING: Verdict(Level.UNKNOWN, "syncing", "not all of its services are known yet"),
-    PeerState.LIVE: Verdict(Level.OK, "live"),
-    PeerState.SELF: Verdict(Level.INFO, "this cluster"),
+    PeerState.CONNECTING: badge(Level.UNKNOWN, "connecting", "its first answer has not come yet"),
+    PeerState.SYNCING: badge(Level.UNKNOWN, "syncing", "not all of its services are known yet"),
+    PeerState.LIVE: badge(Level.OK, "live"),
+    PeerState.SELF: badge(Level.INFO, "this cluster"),
 }
 
 
@@ -89,7 +86,7 @@ class Paths(Record, frozen=True):
     affected: dict[ObjectKey, Affected]
 
 
-def peer(snapshot: PeerSnapshot, whole: Snapshot | Paths) -> tuple[Verdict, ...]:
+def peer(snapshot: PeerSnapshot, whole: Snapshot | Paths) -> tuple[Diagnostic, ...]:
     path, affected = whole.paths.get(snapshot.key, Path.UNKNOWN), whole.affected.get(snapshot.key, Affected())
     flat = snapshot.counts.info is not None and snapshot.counts.info.network == whole.network != ""
     verdicts = [_connection(snapshot)]
@@ -98,13 +95,13 @@ def peer(snapshot: PeerSnapshot, whole: Snapshot | Paths) -> tuple[Verdict, ...]
     if snapshot.remote.outdated:
         advice = see("drift", "Correct the addresses of the Gateway: `peerd multicluster link`.")
         verdicts.append(
-            Verdict(LinkProblem.LinkOutdated.severity, "old address", snapshot.remote.outdated, advice)
+            badge(LinkProblem.LinkOutdated.severity, "old address", snapshot.remote.outdated, advice)
         )
     fault = path_problem(with_affected(PathFacts(path), affected))
     if fault is not None and (path is not Path.UNKNOWN or snapshot.counts.services):
         verdicts.append(of_problem(_word_of(path, flat=flat), fault))
     elif path is Path.PROBING and snapshot.connected:
-        verdicts.append(Verdict(Level.UNKNOWN, "checking", "no answer to a probe yet"))
+        verdicts.append(badge(Level.UNKNOWN, "checking", "no answer to a probe yet"))
     return worst_first(*verdicts)
 
 
@@ -117,24 +114,24 @@ def _word_of(path: Path, *, flat: bool) -> str:
     return words.get(path, path.name.lower().replace("_", " "))
 
 
-def draining(share: int) -> Verdict:
+def draining(share: int) -> Diagnostic:
     text = f"it is drained, so {share} % of the requests for it go to other clusters"
-    return Verdict(Level.INFO, "draining", text)
+    return badge(Level.INFO, "draining", text)
 
 
-def _connection(snapshot: PeerSnapshot) -> Verdict:
+def _connection(snapshot: PeerSnapshot) -> Diagnostic:
     state, error, refused = snapshot.status.state, snapshot.status.last_error, snapshot.counts.refused
     if state is PeerState.LIVE and refused:
         text = f"{len(refused)} not imported, such as {refused[0][0]}: {refused[0][1]}"
         advice = "Correct the refused resources in the peer's cluster. `/debug/peers` lists them all."
-        return Verdict(CheckProblem.ImportsRefused.severity, "incomplete", text, advice)
+        return badge(CheckProblem.ImportsRefused.severity, "incomplete", text, advice)
     if (fault := connection_problem(state, error)) is None:
         return _STATES[state]
     word = "not connected" if state is PeerState.CONNECTING else state.value
     return of_problem(word, fault)
 
 
-def istiod(snapshot: Snapshot, link: str = "") -> Verdict | None:
+def istiod(snapshot: Snapshot, link: str = "") -> Diagnostic | None:
     """Say whether istiod uses all peers, or the one behind *link*. Return None if there is nothing to say."""
     for problem in snapshot.diagnostics:
         if problem.code == IstiodProblem.IstiodFlagsWrong.code:  # it then reads mirrors in vain
@@ -144,67 +141,67 @@ def istiod(snapshot: Snapshot, link: str = "") -> Verdict | None:
     if unread := [mirror.cluster for mirror in shown if not mirror.taken]:
         text = view.error or f"not every istiod follows the endpoints of {some(unread)}"
         advice = f"if this lasts longer than some seconds, {FAULT_FIXES[Reason.NOT_TAKEN]}"
-        return Verdict(IstiodProblem.MirrorNotRead.severity, "mirror not read", text, advice)
-    return Verdict(Level.OK, "reads its mirror" if link else "reads all peers") if shown else None
+        return badge(IstiodProblem.MirrorNotRead.severity, "mirror not read", text, advice)
+    return badge(Level.OK, "reads its mirror" if link else "reads all peers") if shown else None
 
 
 def _check_in(cluster: str) -> str:
     return f"Run `peerd check` with the context of {cluster}."
 
 
-def member(cluster: MeshCluster) -> Verdict:
+def member(cluster: MeshCluster) -> Diagnostic:
     if cluster.known_by:
-        return Verdict(
+        return badge(
             Level.UNKNOWN, "not linked", f"{cluster.known_by} has a link to it, but this cluster has none"
         )
     if cluster.unknown_since is not None:
-        return Verdict(Level.UNKNOWN, "unknown", "it is not connected, so its last known data is shown")
+        return badge(Level.UNKNOWN, "unknown", "it is not connected, so its last known data is shown")
     if cluster.view is None:
-        return Verdict(Level.INFO, "not shown", "it does not share its view")
+        return badge(Level.INFO, "not shown", "it does not share its view")
     if cluster.trouble:
         first = cluster.trouble[0]
         text = f"its link to {some([each.cluster for each in cluster.trouble], most=1)}: {first.state}"
         text += f", {first.reason}" if first.reason else ""
-        return Verdict(
+        return badge(
             CheckProblem.PeerHasBrokenLinks.severity, "links broken", text, _check_in(cluster.cluster)
         )
-    return Verdict(Level.OK, "linked")
+    return badge(Level.OK, "linked")
 
 
 # -- traffic ---------------------------------------------------------------------------------------------
 
 
-def flow(traffic: Flow) -> Verdict:
+def flow(traffic: Flow) -> Diagnostic:
     """Judge the traffic between two clusters.
 
     What another cluster reports is at most a warning here, like its broken links.
     """
     counts, report = traffic
     if report.state is State.STALE:
-        return Verdict(Level.UNKNOWN, "stale", f"these are the last numbers of {report.cluster}")
+        return badge(Level.UNKNOWN, "stale", f"these are the last numbers of {report.cluster}")
     verdict = pair(counts)
-    if report.is_own or verdict.level < Level.WARNING:
+    if report.is_own or verdict.severity < Level.WARNING:
         return verdict
-    return Verdict(
+    return badge(
         Level.WARNING,
-        verdict.word,
+        verdict.state,
         f"the page of {report.cluster} has the reasons",
         _check_in(report.cluster),
     )
 
 
-def pair(counts: Pair) -> Verdict:
+def pair(counts: Pair) -> Diagnostic:
     if counts.opened is None or counts.failed is None:
-        return Verdict(Level.UNKNOWN, "unknown", "not all of its numbers are known")
+        return badge(Level.UNKNOWN, "unknown", "not all of its numbers are known")
     if not counts.opened and not counts.failed:
         text = "no new connection"
         if counts.requested or counts.answered:
-            return Verdict(Level.OK, "works", f"{text}, but older connections are in use")
-        return Verdict(Level.INFO, "idle", text)
+            return badge(Level.OK, "works", f"{text}, but older connections are in use")
+        return badge(Level.INFO, "idle", text)
     share = counts.failing
     reasons = ", ".join(f"{number:,} {reason}" for reason, number in counts.reasons.items())
     if share < _MANY:
-        return Verdict(Level.OK, "works", reasons)
+        return badge(Level.OK, "works", reasons)
     text = f"failed: {reasons}"
     if UNKNOWN in {counts.source, counts.destination}:
         text += "; ztunnels do not know to which cluster the gateway belongs"
@@ -212,22 +209,22 @@ def pair(counts: Pair) -> Verdict:
     advice = see(
         "data", "Look at the cluster's row under Peers. The callers' ztunnels log each failed connection."
     )
-    return Verdict(level, f"{share:.0%} fail", text, advice)
+    return badge(level, f"{share:.0%} fail", text, advice)
 
 
-def traffic(answer: Traffic) -> Verdict | None:
+def traffic(answer: Traffic) -> Diagnostic | None:
     """Return why our own numbers are missing or incomplete, or None if they are complete."""
     if answer.gap:
-        return Verdict(Level.UNKNOWN, "incomplete", f"not counted: {answer.gap}", _REACH_ZTUNNELS)
+        return badge(Level.UNKNOWN, "incomplete", f"not counted: {answer.gap}", _REACH_ZTUNNELS)
     if answer.fault and not answer.server:
-        return Verdict(Level.UNKNOWN, "unknown", answer.fault, answer.fix or _REACH_ZTUNNELS)
+        return badge(Level.UNKNOWN, "unknown", answer.fault, answer.fix or _REACH_ZTUNNELS)
     if answer.fault:
-        return Verdict(
+        return badge(
             Level.UNKNOWN, "unknown", f"Prometheus {answer.server}: {answer.fault}", _MEND_PROMETHEUS
         )
     if not answer.counted:
         text = f"Prometheus {answer.server} has no metrics of this cluster's ztunnels"
-        return Verdict(Level.UNKNOWN, "unknown", text, _MEND_PROMETHEUS)
+        return badge(Level.UNKNOWN, "unknown", text, _MEND_PROMETHEUS)
     return None
 
 
@@ -258,18 +255,18 @@ _WORDS = {
 }
 
 
-def of_trouble(trouble: Trouble) -> Verdict:
+def of_trouble(trouble: Trouble) -> Diagnostic:
     rest = f"; calls go to {some(trouble.called)}" if trouble.state is CallState.MOVED else ""
-    return Verdict(trouble.state.level, _WORDS[trouble.state], trouble.cause + rest, trouble.fix)
+    return badge(trouble.state.severity, _WORDS[trouble.state], trouble.cause + rest, trouble.fix)
 
 
-def served_name(name: ServedName) -> tuple[Verdict, ...]:
+def served_name(name: ServedName) -> tuple[Diagnostic, ...]:
     found = [of_trouble(name.trouble) if name.trouble else _service(name.clusters, name.effect)]
     if name.conflict:
         advice = see(
             "services", "Make the Services equal in all clusters. Until then the oldest Service wins."
         )
-        found.append(Verdict(ConflictProblem.DefinitionsDiffer.severity, "conflict", name.conflict, advice))
+        found.append(badge(ConflictProblem.DefinitionsDiffer.severity, "conflict", name.conflict, advice))
     if name.differences:
         text = f"it has {'; '.join(map(str, name.differences))}"
         advice = see(
@@ -277,19 +274,19 @@ def served_name(name: ServedName) -> tuple[Verdict, ...]:
             "Run `peerd check --only differences` with the contexts of these clusters to see"
             " how. If it is meant, annotate the Service with `peering.peerd.io/may-differ`.",
         )
-        found.append(Verdict(CheckProblem.PoliciesDiffer.severity, "differs", text, advice))
+        found.append(badge(CheckProblem.PoliciesDiffer.severity, "differs", text, advice))
     return worst_first(*found)
 
 
-def serving(cluster: ServingCluster) -> Verdict:
+def serving(cluster: ServingCluster) -> Diagnostic:
     """Return one cluster's part in a name."""
     reason = cluster.reason
     if reason is Reason.SERVING and cluster.healthy == 0:
-        return Verdict(Level.INFO, "not offered", "it has no ready endpoint that other clusters reach")
+        return badge(Level.INFO, "not offered", "it has no ready endpoint that other clusters reach")
     if reason is Reason.SERVING:
-        return Verdict(Level.OK, "serving")
+        return badge(Level.OK, "serving")
     level = Level.INFO if reason in _NO_FAULTS else Level.WARNING
-    return Verdict(level, reason.replace("-", " "), f"it {reason.text}", _fix([cluster]))
+    return badge(level, reason.replace("-", " "), f"it {reason.text}", _fix([cluster]))
 
 
 def _fix(clusters: Sequence[ServingCluster]) -> str:
@@ -301,40 +298,40 @@ def _fix(clusters: Sequence[ServingCluster]) -> str:
     return ""
 
 
-def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Verdict:
+def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Diagnostic:
     faults = [f"{each.cluster} {each.reason.text}" for each in clusters if each.reason not in _NO_FAULTS]
     if effect is Effect.FAILING:
-        return Verdict(CheckProblem.CallsHaveNoPath.severity, "not reachable", some(faults), _fix(clusters))
+        return badge(CheckProblem.CallsHaveNoPath.severity, "not reachable", some(faults), _fix(clusters))
     usable = [cluster for cluster in clusters if cluster.healthy and cluster.share]
     called = [cluster for cluster in usable if cluster.reason is not Reason.FARTHER] or usable
     if not called:
         if any(each.healthy is None for each in clusters):
-            return Verdict(Level.UNKNOWN, "unknown", "its endpoints are not counted yet")
+            return badge(Level.UNKNOWN, "unknown", "its endpoints are not counted yet")
         level = ReachProblem.SelectorMatchesNothing.severity  # it may be scaled to zero
         advice = _fix(clusters) or see(
             "services", "In each cluster, read the condition Reachable: `kubectl get service NAME -o yaml`."
         )
         unused = [f"{found.cluster} {found.reason.text}" for found in clusters if found.healthy]
-        return Verdict(
+        return badge(
             level, "not served", some(unused) if unused else "no cluster has a healthy endpoint", advice
         )
     if lossy := [cluster for cluster in called if cluster.reason is Reason.LOSSY]:
-        return Verdict(CheckProblem.CallsLosePackets.severity, "lossy", some(faults), _fix(lossy))
+        return badge(CheckProblem.CallsLosePackets.severity, "lossy", some(faults), _fix(lossy))
     if effect is Effect.MOVED or any(cluster.reason is Reason.LEFT_OUT for cluster in clusters):
         word = "moved" if effect is Effect.MOVED else "partly served"
         text = f"{some(faults)}; calls go to {some([each.cluster for each in called])}"
-        return Verdict(CheckProblem.CallsAvoidCluster.severity, word, text, _fix(clusters))
+        return badge(CheckProblem.CallsAvoidCluster.severity, word, text, _fix(clusters))
     return _staleness(clusters, called)
 
 
-def _staleness(clusters: Sequence[ServingCluster], called: Sequence[ServingCluster]) -> Verdict:
+def _staleness(clusters: Sequence[ServingCluster], called: Sequence[ServingCluster]) -> Diagnostic:
     if all(each.reason is Reason.STALE for each in called):
         text = "every cluster that serves it has stopped answering"
-        return Verdict(Level.ERROR, "stale", text, FAULT_FIXES[Reason.STALE])
+        return badge(Level.ERROR, "stale", text, FAULT_FIXES[Reason.STALE])
     if stale := [each.cluster for each in clusters if each.stale]:
         text = f"calls go on, but changes in {some(stale)} do not arrive"
-        return Verdict(Level.WARNING, "partly stale", text, FAULT_FIXES[Reason.STALE])
-    return Verdict(Level.OK, "served")
+        return badge(Level.WARNING, "partly stale", text, FAULT_FIXES[Reason.STALE])
+    return badge(Level.OK, "served")
 
 
 # -- clients ---------------------------------------------------------------------------------------------
@@ -348,34 +345,34 @@ def client_kind(stream: StreamView) -> str:
     return "ztunnel" if {view.type_url for view in stream.types} & {ADDRESS, AUTHORIZATION} else "tool"
 
 
-def client(stream: StreamView, now: float) -> Verdict:
+def client(stream: StreamView, now: float) -> Diagnostic:
     if not stream.types:
-        return Verdict(Level.OK, "connected")
+        return badge(Level.OK, "connected")
     return worst_first(*(_subscription(view, now) for view in stream.types))[0]
 
 
-def ztunnel(missing: MissingZtunnel) -> Verdict:
+def ztunnel(missing: MissingZtunnel) -> Diagnostic:
     pods = f"{missing.pods:,} Pod{'s' * (missing.pods > 1)} of the mesh on this node"
     if missing.is_ready:
         advice = "If this lasts, look at the ztunnel's log. It says why it cannot connect."
-        return Verdict(Level.WARNING, "not connected", f"changes do not reach {pods}", advice)
+        return badge(Level.WARNING, "not connected", f"changes do not reach {pods}", advice)
     text = f"{pods} can neither call nor be called"
     advice = "Look at the DaemonSet ztunnel: its Pods, their logs, and the node's taints."
-    return Verdict(Level.ERROR, "not ready" if missing.pod else "missing", text, advice)
+    return badge(Level.ERROR, "not ready" if missing.pod else "missing", text, advice)
 
 
-def _subscription(view: TypeView, now: float) -> Verdict:
+def _subscription(view: TypeView, now: float) -> Diagnostic:
     kind = SHORT_NAMES.get(view.type_url, view.type_url)
     match view.status:
         case "ERROR":
             advice = "Correct the object that the reason names, or update the client."
-            return Verdict(Level.ERROR, "rejected", f"{kind}: {view.error}", advice)
+            return badge(Level.ERROR, "rejected", f"{kind}: {view.error}", advice)
         case "NOT_SENT":
-            return Verdict(Level.UNKNOWN, "not sent", f"{kind}: nothing has been sent yet")
+            return badge(Level.UNKNOWN, "not sent", f"{kind}: nothing has been sent yet")
         case "STALE" if now - view.sent_at > _CONFIRM_SECONDS:
             advice = "If the client stays stale, look at its log and restart the client."
-            return Verdict(Level.WARNING, "stale", f"{kind}: the last update is not confirmed", advice)
+            return badge(Level.WARNING, "stale", f"{kind}: the last update is not confirmed", advice)
         case "STALE":
-            return Verdict(Level.OK, "updating")
+            return badge(Level.OK, "updating")
         case _:
-            return Verdict(Level.OK, "in sync")
+            return badge(Level.OK, "in sync")

@@ -3,15 +3,17 @@
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 
+from msgspec.structs import replace
+
 from peerd.explain.derived import details_of
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some
 from peerd.model.problems.base import Error, Warn
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.routing import FAULT_FIXES, LOSS_FIX, LOSSY, Effect, Reason
 from peerd.model.troubles import CallState
 from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.check.findings import Line, line_of
 from peerd.operate.pages import NameRow, TroubleRow
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import conditions, key_of
@@ -43,13 +45,13 @@ def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     yield line_of(sorted(findings, key=worst_first), "no fault of a cluster moves or stops calls")
 
 
-def worst_first(finding: Finding) -> tuple[bool, bool, float]:
+def worst_first(finding: Diagnostic) -> tuple[bool, bool, float]:
     """Return the key that sorts failing calls before moved ones, and then the latest first."""
     is_moved = finding.code == CheckProblem.CallsAvoidCluster.code
-    return finding.level is not Level.ERROR, is_moved, -seconds_of(finding.since)
+    return finding.severity is not Level.ERROR, is_moved, -seconds_of(finding.since)
 
 
-def _of_troubles(names: Iterable[NameRow]) -> Iterator[Finding]:
+def _of_troubles(names: Iterable[NameRow]) -> Iterator[Diagnostic]:
     """Yield one finding for the names that have had the same trouble since about the same time."""
     oldest: dict[tuple[str, str], tuple[TroubleRow, NameRow]] = {}  # of all replicas
     for trouble, name in sorted(((to.trouble, to) for to in names if to.trouble), key=lambda to: to[0].since):
@@ -65,7 +67,7 @@ def _of_troubles(names: Iterable[NameRow]) -> Iterator[Finding]:
         yield _finding(trouble, sorted(group, key=lambda name: name.host))
 
 
-def _of_faults(names: Iterable[NameRow]) -> Iterator[Finding]:
+def _of_faults(names: Iterable[NameRow]) -> Iterator[Diagnostic]:
     """Yield the findings for names of which peerd tells only the faults of clusters."""
     groups: dict[TroubleRow, dict[str, NameRow]] = {}
     for name in names:
@@ -78,7 +80,7 @@ def _of_faults(names: Iterable[NameRow]) -> Iterator[Finding]:
     return (_finding(trouble, list(group.values())) for trouble, group in groups.items())
 
 
-def _by_conditions(here: ClusterFacts) -> Iterator[Finding]:
+def _by_conditions(here: ClusterFacts) -> Iterator[Diagnostic]:
     """Yield what the condition `Routed` of Services shows, for when peerd cannot be asked."""
     for tree in here.objects.get("services", ()):
         routed, name = conditions(tree).get(ROUTED) or {}, key_of(tree)
@@ -96,10 +98,10 @@ def _by_conditions(here: ClusterFacts) -> Iterator[Finding]:
             problem = CheckProblem.CallsAvoidCluster(*about, clusters, _SEE_LINKS)
         else:
             continue
-        yield found(problem, reason=routed["message"], since=routed["lastTransitionTime"])
+        yield replace(problem, reason=routed["message"], since=routed["lastTransitionTime"])
 
 
-def _finding(trouble: TroubleRow, names: Sequence[NameRow]) -> Finding:
+def _finding(trouble: TroubleRow, names: Sequence[NameRow]) -> Diagnostic:
     hosts = some([name.host for name in names], most=_NAMED)
     where = (
         f"Gateway/{trouble.gateway}" if trouble.gateway else f"Service/{names[0].namespace}/{names[0].name}"
@@ -109,10 +111,10 @@ def _finding(trouble: TroubleRow, names: Sequence[NameRow]) -> Finding:
     if trouble.state != CallState.MOVED:
         kind = _FAILURES.get(trouble.state, CheckProblem.CallsHaveNoPath)  # a newer peerd has more states
         problem = kind(where, "", hosts, trouble.fix)
-        return found(problem, reason=trouble.cause, since=since, details=details)
+        return replace(problem, reason=trouble.cause, since=since, details=details)
     others = ", ".join(sorted({each for name in names for each in _called(name)}))
     problem = CheckProblem.CallsAvoidCluster(where, "", hosts, some(trouble.clusters), trouble.fix)
-    return found(
+    return replace(
         problem, reason=trouble.cause, since=since, works=f"the calls, which go to {others}", details=details
     )
 

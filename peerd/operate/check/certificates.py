@@ -4,16 +4,18 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from itertools import permutations
 
+from msgspec.structs import replace
+
 from peerd.identity.ca_checks import expiry_problem
 from peerd.identity.pem import PemError, read_certificates
 from peerd.identity.rotation import Stage
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.check.findings import Line, line_of
 from peerd.operate.clusters import peerd_command
 from peerd.operate.overview import OVERVIEW
 from peerd.operate.pages import DIAGNOSTICS, MESH
@@ -50,11 +52,11 @@ def certs(mesh: Mesh) -> Iterator[Line]:
     yield line_of(findings, fine if len(mesh.clusters) > 1 else "the CA is valid")
 
 
-def _expiry(here: ClusterFacts) -> Iterator[Finding]:
+def _expiry(here: ClusterFacts) -> Iterator[Diagnostic]:
     try:
         certificates = here.overview.certificates
     except UnknownError as error:
-        yield Finding(Level.UNKNOWN, f"the CA of {here.name} is not known", reason=str(error))
+        yield note(Level.UNKNOWN, f"the CA of {here.name} is not known", reason=str(error))
         return
     own = [
         *certificates.chain,
@@ -69,7 +71,7 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
         fix = f"renew the issuer of the CA at {_external_ca(here)}"
         if _holder(here):
             fix = "make a new CA with `peerd certs rotate`, and put its files into the Secret"
-        yield found(
+        yield replace(
             kind(_holder(here), "", issuer.subject, here.name, state, fix),
             reason="" if left > 0 else "new connections between clusters and between Pods fail",
             since="" if left > 0 else issuer.not_after,
@@ -83,7 +85,7 @@ def _pairs(mesh: Mesh) -> Iterator[tuple[ClusterFacts, ClusterFacts]]:
             yield here, other
 
 
-def _absent(mesh: Mesh, known: Collection[str] = ()) -> Iterator[Finding]:
+def _absent(mesh: Mesh, known: Collection[str] = ()) -> Iterator[Diagnostic]:
     names = set()
     for here in mesh.clusters:
         with suppress(UnknownError):
@@ -94,7 +96,7 @@ def _absent(mesh: Mesh, known: Collection[str] = ()) -> Iterator[Finding]:
             }
     if names:
         text = f"not compared with {', '.join(sorted(names))}"
-        yield Finding(Level.UNKNOWN, text, fix="name the contexts of all clusters with --contexts")
+        yield note(Level.UNKNOWN, text, fix="name the contexts of all clusters with --contexts")
 
 
 def _linked(here: ClusterFacts, other: ClusterFacts) -> bool:
@@ -104,12 +106,12 @@ def _linked(here: ClusterFacts, other: ClusterFacts) -> bool:
         return False
 
 
-def _distrust(here: ClusterFacts, other: ClusterFacts) -> Finding:
+def _distrust(here: ClusterFacts, other: ClusterFacts) -> Diagnostic:
     root, domain = other.overview.certificates.root, other.basics.trust_domain
     link = f"peerd multicluster link --contexts {here.context},{other.context}"
     holder, works = _holder(here), "calls inside each cluster"
     if root in here.overview.roots_of(here.basics.trust_domain):
-        return found(CheckProblem.TrustDomainNotListed.of(here.name, domain, other.name, link), works=works)
+        return replace(CheckProblem.TrustDomainNotListed.of(here.name, domain, other.name, link), works=works)
     fix = (
         "give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
         f" or add the other cluster's root (`peerd certs rotate`), or approve it (`{link} --approve-root`)"
@@ -119,7 +121,7 @@ def _distrust(here: ClusterFacts, other: ClusterFacts) -> Finding:
     if here.mode is other.mode is RunMode.ADDON:
         fix = peerd_command("join", (here.context, other.context))
     problem = CheckProblem.RootNotTrusted(holder, ROOTS_KEY if holder else "", here.name, other.name, fix)
-    return found(problem, reason=f"SHA-256 of its key: {root}", works=works)
+    return replace(problem, reason=f"SHA-256 of its key: {root}", works=works)
 
 
 def roots(mesh: Mesh) -> Iterator[Line]:
@@ -138,26 +140,26 @@ def roots(mesh: Mesh) -> Iterator[Line]:
     yield line_of(findings, fine, listed=bool(stages))
 
 
-def _stage(stage: Stage) -> Iterator[Finding]:
-    yield Finding(Level.INFO, f"{stage.root.name}: {stage.text}")
+def _stage(stage: Stage) -> Iterator[Diagnostic]:
+    yield note(Level.INFO, f"{stage.root.name}: {stage.text}")
     for each in stage.obstacles:
         if each.level is Level.WARNING:
             kind = CheckProblem.RotationBreaksCalls if each in stage.broken else CheckProblem.RotationBlocked
-            yield found(kind.of(each.cluster, each.text, each.fix))
+            yield kind.of(each.cluster, each.text, each.fix)
         else:
-            yield Finding(each.level, f"{each.cluster}: {each.text}", fix=each.fix)
+            yield note(each.level, f"{each.cluster}: {each.text}", fix=each.fix)
 
 
-def _outdated(here: ClusterFacts) -> Iterator[Finding]:
+def _outdated(here: ClusterFacts) -> Iterator[Diagnostic]:
     with suppress(UnknownError):  # `_held` reports it
         for old in (old for page in here.pages(OVERVIEW) for old in page.certificates.outdated):
             text = (
                 f"{old.holder} of {here.name} has {old.certificates} certificates from before the last step"
             )
-            yield Finding(Level.INFO, text, fix=f"wait until {old.until}, or restart it to get new ones now")
+            yield note(Level.INFO, text, fix=f"wait until {old.until}, or restart it to get new ones now")
 
 
-def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
+def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Diagnostic]:
     """Yield a finding for each root that the ztunnels and gateways of a cluster need but do not have.
 
     Only clusters of the same trust domain matter. Approved roots reach ztunnels with their certificates.
@@ -166,9 +168,7 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
         own, domain = here.overview.certificates, here.basics.trust_domain
         maps = here.items("roots")
     except UnknownError as error:
-        yield Finding(
-            Level.UNKNOWN, f"the roots of {here.name}'s data plane are not known", reason=str(error)
-        )
+        yield note(Level.UNKNOWN, f"the roots of {here.name}'s data plane are not known", reason=str(error))
         return
     needed = {own.root: here.name}
     for first, other in _pairs(mesh):
@@ -186,7 +186,7 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
                 where = f"ConfigMap/{key_of(tree)}", f"data.{ROOTS_KEY}"
                 fix = _add_root(here, cluster) if _holder(here) else _add_to_external(here)
                 problem = CheckProblem.ProxiesLackRoot(*where, here.name, cluster, fix)
-                yield found(problem, reason=f"SHA-256 of its key: {key}", works="connections that are open")
+                yield replace(problem, reason=f"SHA-256 of its key: {key}", works="connections that are open")
 
 
 def _add_root(here: ClusterFacts, signer: str) -> str:

@@ -2,9 +2,11 @@
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from peerd.explain.unready import why_unready
 from peerd.model import keys
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.istio_faults import version_of_image
 from peerd.model.printable import columns, some
 from peerd.model.problems.checks import CheckProblem
@@ -12,7 +14,7 @@ from peerd.model.resource import AUTHORIZATION
 from peerd.model.versions import Version, dotted, numbers, tag_of
 from peerd.model.ztunnel_features import lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
-from peerd.operate.check.findings import Finding, Line, found, line_of, only
+from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.check.istio_releases import support_problems, version_of
 from peerd.operate.check.sizes import outgrown
 from peerd.operate.overview import BASICS
@@ -75,7 +77,7 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         restart = here.kubectl("rollout", "restart", *agents)  # the chart does not restart them
         fix = f"{here.set_value(tree, 'cni', 'ambient.dnsCapture=true')}; {restart}"
         problem = CheckProblem.DnsCaptureOff(*where, value or "not set", fix)
-        yield line_of([found(problem, works="ordinary names of Services")])
+        yield line_of([replace(problem, works="ordinary names of Services")])
 
 
 def pods(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
@@ -113,7 +115,7 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     minors = {release[1]: part for release, part in releases.items() if release[:1] == (1,)}
     if minors and max(minors) - min(minors) > 1:
         problem = CheckProblem.VersionsFarApart.of(text, minors[min(minors)])
-        yield line_of([found(problem, reason="Istio supports a gap of at most one minor version")])
+        yield line_of([replace(problem, reason="Istio supports a gap of at most one minor version")])
     else:
         yield only(Level.OK, text or "no version is known")
     if findings := tuple(_support(here)):
@@ -123,17 +125,17 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         yield line_of(findings, fine, "(ztunnel features)", listed=True)
 
 
-def _support(here: ClusterFacts) -> Iterator[Finding]:
+def _support(here: ClusterFacts) -> Iterator[Diagnostic]:
     programs: dict[Version, set[str]] = {}
     for part in _OF_ISTIO:
         for tree in here.items(f"{part} pods"):
             programs.setdefault(version_of(tree), set()).add(part)
     for version, parts in sorted(programs.items()):
         for problem in support_problems(version):
-            yield found(problem, reason=f"it is the version of {', '.join(sorted(parts))}")
+            yield replace(problem, reason=f"it is the version of {', '.join(sorted(parts))}")
 
 
-def _lacks(here: ClusterFacts) -> Iterator[Finding]:
+def _lacks(here: ClusterFacts) -> Iterator[Diagnostic]:
     proxies: dict[str, list[str]] = {}
     for replica in here.replicas:
         for row in replica.page(SYNCZ) or ():
@@ -144,7 +146,7 @@ def _lacks(here: ClusterFacts) -> Iterator[Finding]:
         if features := lacking(version):
             who = some(sorted(names), most=1)
             what = f"ztunnel {version} lacks" if version else "a ztunnel without a version may lack"
-            yield Finding(
+            yield note(
                 Level.INFO,
                 f"{what} {', '.join(feature.name for feature in features)} ({who})",
                 details=tuple(f"{each.name} (since {each.since}): {each.lack}" for each in features),
@@ -171,16 +173,16 @@ def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) 
         if not tree["metadata"].get("deletionTimestamp") and tree["status"].get("phase") != "Succeeded"
     ]
     if not present:
-        return line_of([found(CheckProblem.NoPods.of(needed))], part=f"({part})")
+        return line_of([CheckProblem.NoPods.of(needed)], part=f"({part})")
     ready = any(is_ready(tree) for tree in present)
     findings = [finding for tree in present if (finding := _pod(here, tree, others_ready=ready)) is not None]
     findings += _without_pod(here, part)
     fine = "its Pod is ready" if len(present) == 1 else f"all {len(present)} Pods are ready"
-    table = Finding(Level.OK, fine, details=_table(present, here.now))
+    table = note(Level.OK, fine, details=_table(present, here.now))
     return line_of((table, *findings), fine, f"({part})")
 
 
-def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | None:
+def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Diagnostic | None:
     metadata, status = tree["metadata"], tree["status"]
     name = f"Pod/{key_of(tree)}"
     logs = "logs", metadata["name"], "--namespace", metadata["namespace"]
@@ -190,7 +192,7 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
             ended = (each.get("lastState") or {}).get("terminated") or {}
             if ended and here.now - seconds_of(ended.get("finishedAt")) < _RESTART_SECONDS:
                 fix = here.kubectl(*logs, "--previous", "--container", each["name"])
-                return found(
+                return replace(
                     CheckProblem.PodRestarted(name, "", metadata["name"], fix),
                     reason=f"container {each['name']}: {ended.get('reason', 'ended')}, exit code"
                     f" {ended.get('exitCode', '?')}",
@@ -204,7 +206,7 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
     is_starting = not state.has_failed and others_ready and here.now - started < _START_SECONDS
     kind = CheckProblem.PodStarting if is_starting else CheckProblem.PodNotReady
     fix = here.kubectl(*logs) if state.is_running else here.describe(tree, "pod")
-    return found(
+    return replace(
         kind(name, "", metadata["name"], fix),
         reason=f"it {state.text}",
         since=str(condition.get("lastTransitionTime") or ""),
@@ -212,7 +214,7 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
     )
 
 
-def _without_pod(here: ClusterFacts, part: str) -> Iterator[Finding]:
+def _without_pod(here: ClusterFacts, part: str) -> Iterator[Diagnostic]:
     for tree in here.objects.get("daemon sets", ()):
         template = tree["spec"]["template"]["metadata"].get("labels") or {}
         wanted = {"ztunnel": ("app", "ztunnel"), "istio-cni": ("k8s-app", "istio-cni-node")}.get(part)
@@ -220,7 +222,7 @@ def _without_pod(here: ClusterFacts, part: str) -> Iterator[Finding]:
         missing = status.get("desiredNumberScheduled", 0) - status.get("currentNumberScheduled", 0)
         if wanted and template.get(wanted[0]) == wanted[1] and missing > 0:
             name, fix = tree["metadata"]["name"], here.describe(tree, "daemonset")
-            yield found(CheckProblem.NodesWithoutPod(f"DaemonSet/{key_of(tree)}", "", missing, name, fix))
+            yield CheckProblem.NodesWithoutPod(f"DaemonSet/{key_of(tree)}", "", missing, name, fix)
 
 
 def _table(trees: Iterable[Tree], now: float) -> tuple[str, ...]:

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 
 import msgspec
+from msgspec.structs import replace
 
 from peerd.derive.objects.istiod_flags import NEEDED_FLAGS, flag_problem, istiod_flags
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
 from peerd.model.mirror_secret import is_mirror_secret
@@ -15,7 +16,7 @@ from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.operate.check import conditions_only
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
-from peerd.operate.check.findings import Finding, Line, found, line_of, only
+from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.check.istio_releases import advice
 from peerd.operate.check.problems import finding_of
 from peerd.operate.control_plane import emergency_stop
@@ -51,7 +52,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         faults = tuple(advice(trees, mode))
         if faults:
             fine += "; --verbose lists the known faults of its release"
-        yield line_of(findings or [Finding(Level.OK, fine, details=faults)], fine)
+        yield line_of(findings or [note(Level.OK, fine, details=faults)], fine)
         return
     name = flags.where.rpartition("/")[2]
     programs = [each.spec.template.spec.containers[0] for each in istiods if each.metadata.name == name]
@@ -61,7 +62,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         if flag.name == flags.flag or any(all(flag_problem(each, flag)) for each in programs)
     )
     set_flag = here.kubectl("set", "env", f"deployment/{name}", *wrong, "--namespace", namespace)
-    finding = Finding(
+    finding = note(
         IstiodProblem.IstiodFlagsWrong.severity,
         flags.problem,
         flags.where,
@@ -87,11 +88,11 @@ def mirrors(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         for link in () if mirror.taken else mirror.links:
             problem = IstiodProblem.MirrorNotRead(f"Gateway/{link}", "", mirror.cluster, cause)
             problem = reported.get((problem.code, problem.object), problem)
-            findings.append(found(problem, works="calls within this cluster"))
+            findings.append(replace(problem, works="calls within this cluster"))
     yield line_of(findings, "istiod reads all mirrors" if view.secret else "this peerd serves no mirrors")
 
 
-def _former_secrets(here: ClusterFacts) -> Iterator[Finding]:
+def _former_secrets(here: ClusterFacts) -> Iterator[Diagnostic]:
     """Report the mirrors' Secrets that no peerd uses any more.
 
     A change of peerd's mode or revision leaves the Secret behind, and peerd has no right on it then.
@@ -103,7 +104,7 @@ def _former_secrets(here: ClusterFacts) -> Iterator[Finding]:
         namespace, _, name = key.partition("/")
         if is_mirror_secret(name) and (namespace, name) not in kept:
             fix = here.kubectl("delete", "secret", name, "--namespace", namespace)
-            yield found(CheckProblem.MirrorSecretLeft(f"Secret/{key}", "", name, fix))
+            yield CheckProblem.MirrorSecretLeft(f"Secret/{key}", "", name, fix)
 
 
 def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -129,7 +130,7 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     if conditions_only.is_down(here):
         advice = emergency_stop(here.objects.get("peerd deployments", ()))
         works = f"proxies keep their endpoints, but no call leaves a peer that fails; {advice}"
-    yield line_of([found(problem, reason=reason, since=renewed, works=works)])
+    yield line_of([replace(problem, reason=reason, since=renewed, works=works)])
 
 
 def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -141,9 +142,9 @@ def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     yield line_of(findings, fine)
 
 
-def _misplaced(here: ClusterFacts) -> Iterator[Finding]:
+def _misplaced(here: ClusterFacts) -> Iterator[Diagnostic]:
     for tree in here.ignored.get("gateways", ()):
-        yield Finding(
+        yield note(
             LinkProblem.NamespaceNotTrusted.severity,
             f"Gateway {key_of(tree)} has no effect in its namespace",
             f"Gateway/{key_of(tree)}",
@@ -158,7 +159,7 @@ def _writers(here: ClusterFacts) -> list[Writer]:
     return [basics.writer for basics in here.pages(BASICS) if basics.writer]
 
 
-def _entries(here: ClusterFacts) -> Iterator[Finding]:
+def _entries(here: ClusterFacts) -> Iterator[Diagnostic]:
     gateways = {key_of(tree) for tree in here.items("gateways")}
     left = [
         tree
@@ -168,12 +169,14 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
     if left:
         where = f"WorkloadEntry/{key_of(left[0])}", f"metadata.annotations[{ENTRY_GATEWAY}]"
         reason = f"there is no Gateway {annotation(left[0], ENTRY_GATEWAY)}"
-        yield found(CheckProblem.EntriesOfFormerLinks(*where, len(left)), reason=reason)
+        yield replace(CheckProblem.EntriesOfFormerLinks(*where, len(left)), reason=reason)
 
 
-def _secrets(here: ClusterFacts) -> Iterator[Finding]:
+def _secrets(here: ClusterFacts) -> Iterator[Diagnostic]:
     namespace = here.overview.system_namespace
     for name in dict.fromkeys(name for view in _writers(here) for name in view.leftover_secrets):
         fix = here.kubectl("delete", "secret", name, "--namespace", namespace)
         problem = CheckProblem.RemoteSecretLeft(f"Secret/{namespace}/{name}", "", name, fix)
-        yield found(problem, reason="peering does not need them, and they cause istiod to watch that cluster")
+        yield replace(
+            problem, reason="peering does not need them, and they cause istiod to watch that cluster"
+        )

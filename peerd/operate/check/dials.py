@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.dial_fixes import fix_of_dial, relink
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, found, line_of, only
+from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.links import Link
 from peerd.operate.pages import Dial
 from peerd.operate.trees import conditions
@@ -30,14 +30,14 @@ def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
         yield only(Level.INFO, "no other cluster is linked")
         return
     if plane == "dataPlane":
-        answering = {finding.object for finding in findings if finding.level in {Level.OK, Level.INFO}}
+        answering = {finding.object for finding in findings if finding.severity in {Level.OK, Level.INFO}}
         findings += filter(
             None, (_past_the_dial(here, link) for link in here.links if link.object in answering)
         )
     yield line_of(findings, f"every peer's {_NAMES[plane]} answers")
 
 
-def _past_the_dial(here: ClusterFacts, link: Link) -> Finding | None:
+def _past_the_dial(here: ClusterFacts, link: Link) -> Diagnostic | None:
     """Return a fault that only peerd's probes see: a dial ends at the gateway, and knows no past."""
     condition = conditions(link.tree).get(DATA_PLANE) or {}
     unseen = [Path.WORKLOADS_UNREACHABLE, Path.GATEWAY_NEEDED, Path.RECOVERING, Path.LOSSY]
@@ -45,18 +45,18 @@ def _past_the_dial(here: ClusterFacts, link: Link) -> Finding | None:
         unseen.append(Path.UNREACHABLE)  # on a flat network, nothing was dialled
     for path in unseen:
         if condition.get("reason") == path.value[0] and (fault := path_problem(PathFacts(path), link.object)):
-            finding = found(fault, since=condition["lastTransitionTime"], details=(condition["message"],))
-            return replace(finding, text=f"{link.peer}: {fault.message}")
+            finding = replace(fault, since=condition["lastTransitionTime"], details=(condition["message"],))
+            return replace(finding, message=f"{link.peer}: {fault.message}")
     return None
 
 
-def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
+def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Diagnostic:
     answers = [answer for replica in here.replicas if (answer := replica.probe(link))]
     if not answers:
         return _remembered(here, link, plane)
     dials = [answer.to(plane) for answer in answers]
     if all(each is None for each in dials):
-        return Finding(
+        return note(
             Level.OK, f"{link.peer} shares this cluster's network, so no gateway is needed", link.object
         )
     tried = [each for some in dials for each in some or ()]
@@ -66,20 +66,20 @@ def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
         fix = relink(here, mesh, link)
         problem = CheckProblem.NoAddressToDial(link.object, "spec.listeners", link.peer, fix)
         reason = "the link has no HBONE listener, and the peer announces no address"
-        return found(problem, reason=reason, works=f"{link.peer}'s control plane")
+        return replace(problem, reason=reason, works=f"{link.peer}'s control plane")
     if not failed:
         addresses = ", ".join(dict.fromkeys(each.address for each in tried))
-        return Finding(Level.OK, f"{link.peer} answers at {addresses}", link.object, details=details)
+        return note(Level.OK, f"{link.peer} answers at {addresses}", link.object, details=details)
     if link.is_lossy and all(each.cause == Cause.TIMEOUT for each in failed.values()):
         text = f"a connection to {link.peer} has timed out, as some do on a lossy path"
-        return Finding(Level.INFO, text, link.object, details=details)  # `_past_the_dial` has the error
+        return note(Level.INFO, text, link.object, details=details)  # `_past_the_dial` has the error
     every = all(each.failed for each in tried)
     first = next(iter(failed.values()))
     kind = CheckProblem.AllDialsFail if every else CheckProblem.SomeDialsFail
     field, fix = _field(first.failed, plane), fix_of_dial(here, mesh, link, first, plane)
     problem = kind(link.object, field, link.peer, _NAMES[plane], ", ".join(failed), fix)
     reason = f"{first.address}: {_describe_steps(first)}"
-    return found(
+    return replace(
         problem, reason=reason, works="" if every else "other addresses or replicas", details=details
     )
 
@@ -91,7 +91,7 @@ def _describe_steps(dial: Dial) -> str:
     return "; ".join([*words, f"{dial.failed}: {dial.reason}"] if dial.failed else words)
 
 
-def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
+def _remembered(here: ClusterFacts, link: Link, plane: str) -> Diagnostic:
     """Use the Gateway's status for a link that was not dialled. A good status may be outdated."""
     if plane == "dataPlane" and (finding := _past_the_dial(here, link)):
         return finding
@@ -99,11 +99,11 @@ def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
     if condition.get("status") == "False":
         fix = here.describe(link.tree)
         problem = CheckProblem.AllDialsFail(link.object, "", link.peer, _NAMES[plane], "any address", fix)
-        return found(problem, reason=condition["message"], since=condition["lastTransitionTime"])
+        return replace(problem, reason=condition["message"], since=condition["lastTransitionTime"])
     problems = [each.problems["probe"] for each in here.replicas if "probe" in each.problems]
     why = problems[0] if problems else here.unknown.get("peerd", "peerd could not be reached")
     status_note = f"; its status says {condition['reason']}" if condition else ""
-    return Finding(Level.UNKNOWN, f"{link.peer} was not dialled{status_note}", link.object, reason=why)
+    return note(Level.UNKNOWN, f"{link.peer} was not dialled{status_note}", link.object, reason=why)
 
 
 def _leads_home(here: ClusterFacts, link: Link) -> bool:

@@ -3,14 +3,16 @@
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
-from peerd.model.diagnostic import Level
+from msgspec.structs import replace
+
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.differences import AppliedPolicy, Aspect, Difference, Gap
 from peerd.model.keys import MAY_DIFFER
 from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
 from peerd.operate.check.facts import Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.check.findings import Line, line_of
 from peerd.operate.pages import Page
 
 _GAPS = {
@@ -51,12 +53,12 @@ class _Page(Record, frozen=True, rename="camel"):
 def differences(mesh: Mesh) -> Iterator[Line]:
     """Each cluster compares itself with its peers. What several clusters see is reported once."""
     pages: dict[str, _Page] = {}
-    findings: list[Finding] = []
+    findings: list[Diagnostic] = []
     for here in mesh.clusters:
         try:
             pages[here.name] = here.page(Page("differences", _Page))
         except UnknownError as error:
-            findings.append(Finding(Level.UNKNOWN, f"not compared from {here.name}: {error}"))
+            findings.append(note(Level.UNKNOWN, f"not compared from {here.name}: {error}"))
     views: dict[str, dict[str, _Service]] = {}
     for cluster, page in pages.items():
         for each in page.services:
@@ -64,7 +66,7 @@ def differences(mesh: Mesh) -> Iterator[Line]:
     findings += [_differing(mesh, each) for _, each in sorted(views.items())]
     if more := max((page.more for page in pages.values()), default=0):
         kind, text = CheckProblem.PoliciesDiffer, f"{more:,} more services differ"
-        findings.append(Finding(kind.severity, text, fix="mend the others first", code=kind.code))
+        findings.append(note(kind.severity, text, fix="mend the others first", code=kind.code))
     gaps = sorted((gap for page in pages.values() for gap in page.not_compared), key=lambda gap: gap.count)
     findings += [
         _not_compared(gap) for _, gap in sorted({(each.cluster, each.reason): each for each in gaps}.items())
@@ -77,9 +79,9 @@ def differences(mesh: Mesh) -> Iterator[Line]:
     yield line_of(findings, fine)
 
 
-def _not_compared(gap: _Gap) -> Finding:
+def _not_compared(gap: _Gap) -> Diagnostic:
     level, fix = _GAPS[gap.reason]
-    return Finding(
+    return note(
         level,
         f"not compared{' in full' * (gap.reason in _IN_PART)}: {some(gap.first, gap.count)} in {gap.cluster}",
         reason=f"{gap.cluster} {gap.reason.text}",
@@ -87,7 +89,7 @@ def _not_compared(gap: _Gap) -> Finding:
     )
 
 
-def _differing(mesh: Mesh, views: Mapping[str, _Service]) -> Finding:
+def _differing(mesh: Mesh, views: Mapping[str, _Service]) -> Diagnostic:
     """Report how the policies of a service differ.
 
     *views* has what each cluster says about one service. The view with the most clusters counts.
@@ -113,7 +115,7 @@ def _differing(mesh: Mesh, views: Mapping[str, _Service]) -> Finding:
             commands.append(_command(mesh, sides, each.aspect, service))
     what, consent = "; ".join(map(str, differing)), f"{MAY_DIFFER}={_words(differing)}"
     command = "; ".join(dict.fromkeys(commands))
-    return found(
+    return replace(
         CheckProblem.PoliciesDiffer(f"Service/{service}", "", service, what, consent, command),
         reason=f"policies without an equal: {'; '.join(dict.fromkeys(notes))}" if notes else "",
         works="calls, but a caller may be admitted in one cluster and refused in another",

@@ -14,7 +14,6 @@ from peerd.model.kube.gateway import entrance_classes
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
-from peerd.operate.check.findings import Finding
 from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link, find_links
 from peerd.operate.namespaces import OPTION
@@ -259,7 +258,7 @@ class Mesh(Record, frozen=True):
 
     clusters: tuple[ClusterFacts, ...]
     precheck: bool = False
-    joining: tuple[Finding, ...] = ()
+    joining: tuple[Diagnostic, ...] = ()
     closures: tuple[tuple[str, Diagnostic], ...] = ()
 
     @property

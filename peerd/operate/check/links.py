@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPIRE_AFTER, SERVICE_TYPE
 from peerd.model.mode import RunMode
@@ -18,7 +18,7 @@ from peerd.model.wording import awaits_link_back
 from peerd.operate.check.dial_fixes import fix_of_link, link_command, relink
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, found, line_of, only, summary
+from peerd.operate.check.findings import Line, line_of, only, summary
 from peerd.operate.check.problems import finding_of
 from peerd.operate.check.services import exported
 from peerd.operate.clusters import peerd_command
@@ -44,13 +44,13 @@ def gateway(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     if not gateways:
         fix = shlex.join(("peerd", "multicluster", "expose", "--context", here.context))
         problem = CheckProblem.NoGateway.of(fix)
-        yield line_of([found(problem)]) if mesh.precheck else only(Level.INFO, problem.message, fix=fix)
+        yield line_of([problem]) if mesh.precheck else only(Level.INFO, problem.message, fix=fix)
         return
     findings = [_gateway(here, tree) for tree in gateways]
     yield line_of(findings, "every gateway has an address", listed=True)
 
 
-def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
+def _gateway(here: ClusterFacts, tree: Tree) -> Diagnostic:
     by_type = conditions(tree)
     refused = next(
         (each for name in (ACCEPTED, PROGRAMMED) if (each := by_type.get(name, {})).get("status") == "False"),
@@ -62,9 +62,9 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
         problem = CheckProblem.GatewayNotReady(
             f"Gateway/{key_of(tree)}", "spec", key_of(tree), state, "delete one of the two gateways"
         )
-        return found(problem.as_warning())
+        return problem.as_warning()
     if refused is None and addresses:
-        return Finding(
+        return note(
             Level.OK, f"{key_of(tree)} available at {', '.join(addresses)}", f"Gateway/{key_of(tree)}"
         )
     refused = refused or by_type.get(PROGRAMMED) or {}
@@ -74,7 +74,7 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
     if not addresses and here.mode is RunMode.ADDON:
         option = shlex.join(("--node-ports", here.context))
         fix += f"; if the cluster has no load balancers, run `peerd join` again with `{option}`"
-    return found(
+    return replace(
         CheckProblem.GatewayNotReady(f"Gateway/{key_of(tree)}", field, key_of(tree), state, fix),
         reason=str(refused.get("message", "")),
         since=str(refused.get("lastTransitionTime") or ""),
@@ -118,13 +118,13 @@ def peers(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         )
         yield only(Level.INFO, "no other cluster is linked", fix=fix)
         return
-    lost = sum(finding.level is Level.ERROR for finding in findings)
+    lost = sum(finding.severity is Level.ERROR for finding in findings)
     fine = summary(findings, "all peers are connected")
     text = f"not connected to {lost} of {len(links)} peers" if lost else fine
     yield Line(text, tuple(findings), listed=True)
 
 
-def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
+def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Diagnostic]:
     rows = link.rows
     accepted = conditions(link.tree).get(ACCEPTED) or {}
     if not rows and accepted.get("status") == "False":
@@ -140,18 +140,18 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
         works = _kept(here, link, row) if len(lost) == len(rows) else "the other replicas are connected"
         finding = _disconnected(here, mesh, link, reason, row.since, works=works)
         if (fault := connection_problem(PeerState(row.state), row.reason)) is not None:
-            finding = replace(finding, level=fault.severity, code=fault.code)
+            finding = replace(finding, severity=fault.severity, code=fault.code)
         if all(_connects_again(here, link, name, each) for name, each in lost.items()):
             problem = CheckProblem.PeerReconnecting(link.object, "", link.peer, link.address, finding.fix)
-            finding = found(problem, reason=reason, since=row.since, works=works)
+            finding = replace(problem, reason=reason, since=row.since, works=works)
         yield finding
         return
     row = next(iter(rows.values()))
     if row.state == "self":
-        yield Finding(Level.INFO, f"{link.key} leads back to this cluster", link.object)
+        yield note(Level.INFO, f"{link.key} leads back to this cluster", link.object)
         return
     syncing = any(each.state == "syncing" for each in rows.values())
-    yield Finding(
+    yield note(
         Level.UNKNOWN if syncing else Level.OK,
         f"Connected to {link.peer} via {link.address}",
         link.object,
@@ -163,7 +163,7 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
     if refused:
         name, reason = next(iter(refused.items()))
         problem = CheckProblem.ImportsRefused(link.object, "", len(refused), link.peer)
-        yield found(problem, reason=f"{name}: {reason}", works="all others")
+        yield replace(problem, reason=f"{name}: {reason}", works="all others")
 
 
 def _connects_again(here: ClusterFacts, link: Link, replica: str, row: PeerRow) -> bool:
@@ -176,12 +176,12 @@ def _connects_again(here: ClusterFacts, link: Link, replica: str, row: PeerRow) 
     )
 
 
-def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
+def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Diagnostic:
     """Judge a link by its Gateway's status, when peerd's debug pages cannot be read."""
     by_type = conditions(link.tree)
     connected, synced = by_type.get(CONNECTED), by_type.get(SUCCEEDED) or {}
     if connected is None:
-        return Finding(
+        return note(
             Level.UNKNOWN,
             f"the status of {link.key} does not say whether {link.peer} is connected",
             link.object,
@@ -191,7 +191,7 @@ def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
     if connected["status"] == "True":
         # If peerd has stopped, the status still says "connected", because nothing updates it.
         problems = (each.problems["peers"] for each in here.replicas if "peers" in each.problems)
-        return Finding(
+        return note(
             Level.UNKNOWN,
             f"Connected to {link.peer} via {link.address} according to a status that may be outdated",
             link.object,
@@ -204,10 +204,10 @@ def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
 
 def _disconnected(
     here: ClusterFacts, mesh: Mesh, link: Link, reason: str, since: str, *, works: str = ""
-) -> Finding:
+) -> Diagnostic:
     fix = fix_of_link(here, mesh, link)
     problem = CheckProblem.PeerDisconnected(link.object, "", link.peer, link.address, fix)
-    return found(problem, reason=reason, since=since, works=works)
+    return replace(problem, reason=reason, since=since, works=works)
 
 
 def _kept(here: ClusterFacts, link: Link, row: PeerRow) -> str:
@@ -221,7 +221,7 @@ def _kept(here: ClusterFacts, link: Link, row: PeerRow) -> str:
     return f"{text} until {moment(end, here.now)}{longer}" if end else text
 
 
-def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
+def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Diagnostic]:
     """Report the clusters that link to this one without a link back.
 
     A one-way link to this cluster is valid. Warn only if the other cluster shares services.
@@ -240,7 +240,7 @@ def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
             problem = CheckProblem.LinkIsOneWay(back[0].object, "", other.name, here.name, fix)
             reason = f"{here.name} cannot call what {other.name} shares: {some(names)}"
             is_refused = awaits_link_back(problem_of(back[0].tree))
-            yield found(
+            yield replace(
                 problem, reason=reason, works="" if is_refused else f"calls from {other.name} to {here.name}"
             )
 
@@ -252,7 +252,7 @@ def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     for link in here.links:
         if problem := outdated.get(link.object):
             text, fix = f"the link to {link.peer} is out of date", relink(here, mesh, link)
-            findings.append(replace(finding_of(problem), text=text, reason=problem.message, fix=fix))
+            findings.append(replace(finding_of(problem), message=text, reason=problem.message, fix=fix))
     yield line_of(findings, "links use the current addresses of the gateways")
 
 
@@ -281,15 +281,15 @@ def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     yield line_of(findings, "all other clusters are linked", listed=True)
 
 
-def _member(row: MeshRow) -> Finding:
+def _member(row: MeshRow) -> Diagnostic:
     name = row.cluster
     if row.known_by:
-        return Finding(Level.INFO, f"{name} is linked to {row.known_by}, not to this cluster")
+        return note(Level.INFO, f"{name} is linked to {row.known_by}, not to this cluster")
     if not row.heard:
-        return Finding(Level.UNKNOWN, f"{name}: unknown since {row.unknown_since or 'the start'}")
+        return note(Level.UNKNOWN, f"{name}: unknown since {row.unknown_since or 'the start'}")
     broken = row.broken
     if not broken:
-        return Finding(Level.OK, f"{name}: linked to {len(row.live) + row.more} clusters")
+        return note(Level.OK, f"{name}: linked to {len(row.live) + row.more} clusters")
     first = broken[0]
     problem = CheckProblem.PeerHasBrokenLinks.of(name, len(broken), first.cluster, first.state)
-    return found(problem, reason=first.reason, since=first.since)
+    return replace(problem, reason=first.reason, since=first.since)

@@ -4,9 +4,9 @@ from collections.abc import Hashable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.record import Record
-from peerd.operate.check.findings import Finding, Line, summary
+from peerd.operate.check.findings import Line, summary
 
 Group = tuple[int, ...]
 """Some clusters, by their positions in the report."""
@@ -50,11 +50,11 @@ def merge(clusters: Sequence[Sequence[tuple[str, Line]]], *, only_problems: bool
 
 def _statements(line: Line, *, only_problems: bool) -> Iterator[Line]:
     """Yield a line for each problem. Yield the whole *line* if it has none, or also lists what is fine."""
-    problems = [each for each in line.findings if each.level > Level.OK]
+    problems = [each for each in line.findings if each.severity > Level.OK]
     if not problems or (line.listed and not only_problems):
         yield line
         return
-    yield from (Line(each.text, (each,), line.part) for each in problems)
+    yield from (Line(each.message, (each,), line.part) for each in problems)
 
 
 def _identity(check: str, line: Line) -> Hashable:
@@ -63,7 +63,7 @@ def _identity(check: str, line: Line) -> Hashable:
 
 
 def _with_all_fixes(copies: Sequence[Line]) -> Line:
-    def finding(same: Sequence[Finding]) -> Finding:
+    def finding(same: Sequence[Diagnostic]) -> Diagnostic:
         first, *others = dict.fromkeys(each.fix for each in same)
         since = min((each.since for each in same if each.since), default="")
         return replace(same[0], since=since, fix=first, other_fixes=tuple(others))

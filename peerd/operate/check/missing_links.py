@@ -5,7 +5,10 @@ Clusters without a link are no fault by themselves. The spokes of a hub may neve
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from peerd.explain.derived import details_of
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPORT_TO
 from peerd.model.mode import RunMode
@@ -14,7 +17,6 @@ from peerd.model.problems.catalogue import AREAS
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, found
 from peerd.operate.clusters import peerd_command
 from peerd.operate.trees import Tree, conditions, key_of
 from peerd.publish.service_conditions import REACHABLE
@@ -23,7 +25,7 @@ _NO_ENDPOINTS = ReachProblem.SelectorMatchesNothing.reason
 _CODES = frozenset(each.code for each in AREAS[ReachProblem] if each.reason == _NO_ENDPOINTS)
 
 
-def with_missing_links(findings: Sequence[Finding], here: ClusterFacts, mesh: Mesh) -> list[Finding]:
+def with_missing_links(findings: Sequence[Diagnostic], here: ClusterFacts, mesh: Mesh) -> list[Diagnostic]:
     """Return the *findings* about Services, with a missing link in place of advice about a selector."""
     idle = {each.object for each in findings if each.code in _CODES}
     idle |= {
@@ -45,7 +47,7 @@ def with_missing_links(findings: Sequence[Finding], here: ClusterFacts, mesh: Me
     return [*links.values(), *kept]
 
 
-def _blames_selector(finding: Finding) -> bool:
+def _blames_selector(finding: Diagnostic) -> bool:
     """Return whether a finding says that there are no endpoints. If peerd was not asked, it has no code."""
     return finding.code in _CODES or (not finding.code and finding.field == f"status.conditions[{REACHABLE}]")
 
@@ -61,7 +63,7 @@ def _servers(other: ClusterFacts, service: Tree, *, caller: str) -> Iterator[str
         yield other.name
 
 
-def _finding(here: ClusterFacts, mesh: Mesh, name: str, servers: Sequence[str]) -> Finding:
+def _finding(here: ClusterFacts, mesh: Mesh, name: str, servers: Sequence[str]) -> Diagnostic:
     peer = mesh.find(servers[0])
     contexts = here.context, peer.context if peer else servers[0]  # a context is often the cluster's id
     if here.mode is RunMode.ADDON:
@@ -69,4 +71,4 @@ def _finding(here: ClusterFacts, mesh: Mesh, name: str, servers: Sequence[str]) 
     else:
         fix = peerd_command("multicluster link", contexts)
     problem = CheckProblem.LinkMissing(name, "", name.partition("/")[2], some(servers), here.name, fix)
-    return found(problem, reason="a cluster does not pass calls on between its peers")
+    return replace(problem, reason="a cluster does not pass calls on between its peers")

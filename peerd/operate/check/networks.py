@@ -2,14 +2,16 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from peerd.model import keys
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, variable
-from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.check.findings import Line, line_of
 from peerd.operate.links import Link
 from peerd.operate.pages import DIAGNOSTICS
 from peerd.operate.trees import Tree, annotation, key_of, label
@@ -24,20 +26,20 @@ def trust(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     here.page(DIAGNOSTICS)  # only peerd knows whether the peer's Pods accept our certificates
 
 
-def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
+def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Diagnostic]:
     peer = mesh.find(link.cluster)
     if peer is None:
         # peerd connects only if the trust domain is right.
         if not any(row.connected for row in link.rows.values()):
             fix = "name the contexts of all clusters with --contexts"
-            yield Finding(Level.UNKNOWN, f"not compared with {link.peer}", link.object, fix=fix)
+            yield note(Level.UNKNOWN, f"not compared with {link.peer}", link.object, fix=fix)
         return
     written = annotation(link.tree, TRUST_DOMAIN.name) or here.basics.trust_domain
     actual = peer.basics.trust_domain
     if peer is not here and written != actual:
         fix = _set(here, link.tree, "annotate", f"{TRUST_DOMAIN}={actual}")
         where = link.object, TRUST_DOMAIN.field
-        yield found(CheckProblem.LinkTrustDomainWrong(*where, link.peer, written, actual, fix), works=_KEPT)
+        yield replace(CheckProblem.LinkTrustDomainWrong(*where, link.peer, written, actual, fix), works=_KEPT)
 
 
 def _set(here: ClusterFacts, tree: Tree, what: str, value: str) -> str:
@@ -56,17 +58,17 @@ def network(mesh: Mesh) -> Iterator[Line]:
             findings += _own(here, mesh, names[here.context])
         except UnknownError as error:
             findings.append(
-                Finding(Level.UNKNOWN, f"the network of {here.name} is not known", reason=str(error))
+                note(Level.UNKNOWN, f"the network of {here.name} is not known", reason=str(error))
             )
     findings += [finding for here in mesh.clusters for finding in _links(here, mesh, names)]
     details = tuple(
         f"{here.name}: {names.get(here.context, 'not known') or 'none'}" for here in mesh.clusters
     )
-    fine = Finding(Level.OK, "network names agree", details=details)
-    yield line_of((fine, *findings), fine.text)
+    fine = note(Level.OK, "network names agree", details=details)
+    yield line_of((fine, *findings), fine.message)
 
 
-def _ids(mesh: Mesh) -> Iterator[Finding]:
+def _ids(mesh: Mesh) -> Iterator[Diagnostic]:
     seen: dict[str, ClusterFacts] = {}
     for here in mesh.clusters:
         try:
@@ -77,13 +79,13 @@ def _ids(mesh: Mesh) -> Iterator[Finding]:
         if other is here:
             continue
         if other.basics.lineage == lineage:
-            yield Finding(Level.INFO, f"contexts {other.context} and {here.context} are the same cluster")
+            yield note(Level.INFO, f"contexts {other.context} and {here.context} are the same cluster")
             continue
         where = f"Deployment/{here.system_namespaces[0]}/peerd", "--cluster-id"
         fix = f"set clusterId=OTHER in the values of the chart peerd in {here.context}"
         problem = CheckProblem.ClustersShareId(*where, other.context, here.context, name, fix)
         reason = "peerd refuses a peer that has the same id as its own cluster"
-        yield found(problem, reason=reason, works="each cluster by itself")
+        yield replace(problem, reason=reason, works="each cluster by itself")
 
 
 def _network(here: ClusterFacts) -> str:
@@ -106,7 +108,7 @@ def _namespace_labels(here: ClusterFacts) -> dict[str, str]:
     }
 
 
-def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
+def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Diagnostic]:
     for namespace, written in _namespace_labels(here).items():
         differs = bool(name) and written not in {"", name}
         # A cluster without links and gateways needs no network name.
@@ -119,11 +121,11 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
                 fix = f"set network={written or wanted} in the values of the chart peerd"
             where = f"Namespace/{namespace}", _NETWORK_FIELD
             problem = CheckProblem.NetworkLabelWrong(*where, here.name, text, fix)
-            yield found(problem, works="calls inside the cluster")
+            yield replace(problem, works="calls inside the cluster")
     for tree in here.gateways:
         written = label(tree, keys.NETWORK)
         if written and name and written != name:
-            yield Finding(
+            yield note(
                 LinkProblem.GatewayNetworkDiffers.severity,
                 f"the gateway of {here.name} names network {written}, but the cluster is on {name}",
                 f"Gateway/{key_of(tree)}",
@@ -134,7 +136,7 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
     yield from _ztunnels(here, name)
 
 
-def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
+def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Diagnostic]:
     if here.mode is RunMode.ADDON:  # istiod goes by the label, even if peerd has a name of its own
         name = next(iter(_namespace_labels(here).values()), name)
     for tree in here.objects.get("daemon sets", ()):
@@ -145,7 +147,7 @@ def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
             where = f"DaemonSet/{key_of(tree)}", "spec.template.spec.containers[istio-proxy].env[NETWORK]"
             fix = here.set_value(tree, "ztunnel", f"network={name}")
             problem = CheckProblem.ZtunnelNetworkWrong(*where, here.name, written or "(none)", name, fix)
-            yield found(problem, reason="these ztunnels treat the Pods of their own cluster as remote")
+            yield replace(problem, reason="these ztunnels treat the Pods of their own cluster as remote")
 
 
 def _guess(here: ClusterFacts, mesh: Mesh) -> str:
@@ -157,7 +159,7 @@ def _guess(here: ClusterFacts, mesh: Mesh) -> str:
     return next(filter(None, names), "NAME")
 
 
-def _links(here: ClusterFacts, mesh: Mesh, names: dict[str, str]) -> Iterator[Finding]:
+def _links(here: ClusterFacts, mesh: Mesh, names: dict[str, str]) -> Iterator[Diagnostic]:
     if "gateways" not in here.objects:
         return
     for link in here.links:
@@ -170,4 +172,4 @@ def _links(here: ClusterFacts, mesh: Mesh, names: dict[str, str]) -> Iterator[Fi
                 _set(here, link.tree, "label", f"{keys.NETWORK}={name}"),
             )
             problem = CheckProblem.LinkNetworkWrong(*where, here.name, link.peer, written, name, fix)
-            yield found(problem, reason="peerd refuses the peer", works=_KEPT)
+            yield replace(problem, reason="peerd refuses the peer", works=_KEPT)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 import msgspec
+from msgspec.structs import replace
 
 from peerd.derive.policy.conditions import (
     ACCOUNT,
@@ -17,10 +18,11 @@ from peerd.derive.policy.conditions import (
     conditions_in,
     rules_of,
 )
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.check.findings import Line, line_of
 from peerd.operate.pages import DIAGNOSTICS
 from peerd.sources.validation import without_nulls
 
@@ -33,11 +35,11 @@ def policy(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     trees = here.items("policies") if listed else ()
     written = (msgspec.convert(without_nulls(tree), AuthorizationPolicy) for tree in trees)
     findings = [finding for each in written for finding in _changed(each, own, listed)]
-    findings += (found(problem) for context, problem in mesh.closures if context == here.context)
+    findings += (problem for context, problem in mesh.closures if context == here.context)
     yield line_of(findings, "peerd reports no problem with a policy")
 
 
-def _changed(policy: AuthorizationPolicy, own: str, listed: set[str]) -> Iterator[Finding]:
+def _changed(policy: AuthorizationPolicy, own: str, listed: set[str]) -> Iterator[Diagnostic]:
     """Yield how the *listed* trust domains change what a policy means."""
     where, verb = (
         f"AuthorizationPolicy/{policy.key}",
@@ -47,7 +49,7 @@ def _changed(policy: AuthorizationPolicy, own: str, listed: set[str]) -> Iterato
         if verb and _ignores_domain(rule):
             field, domains = f"spec.rules[{number}]", ", ".join(sorted(listed))
             problem = CheckProblem.RuleIgnoresTrustDomain(where, field, policy.key, verb, domains, own)
-            yield found(problem, reason="a namespace or an account matches in every trust domain")
+            yield replace(problem, reason="a namespace or an account matches in every trust domain")
 
 
 def _ignores_domain(rule: list[Clause]) -> bool:

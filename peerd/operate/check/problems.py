@@ -12,7 +12,7 @@ from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.process import ProcessProblem, SnapshotProblem
 from peerd.model.problems.renewal import RenewalProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, found
+from peerd.operate.check.findings import Line
 from peerd.operate.pages import DIAGNOSTICS
 
 _CHECK_OF_CODE = {
@@ -44,13 +44,13 @@ def check_of(problem: Diagnostic) -> str:
     return _CHECK_OF_CODE.get(problem.code, by_kind)
 
 
-def finding_of(problem: Diagnostic) -> Finding:
+def finding_of(problem: Diagnostic) -> Diagnostic:
     place = ", ".join(filter(None, (problem.where, problem.object, problem.field)))
-    finding = found(problem, works=_STILL_WORKS.get(check_of(problem), ""))
-    return replace(finding, text=f"{place}: {problem.message}" if place else problem.message)
+    message = f"{place}: {problem.message}" if place else problem.message
+    return replace(problem, message=message, works=_STILL_WORKS.get(check_of(problem), ""))
 
 
-def not_shown(check: str, clusters: Iterable[ClusterFacts], lines: Iterable[Line]) -> Iterator[Finding]:
+def not_shown(check: str, clusters: Iterable[ClusterFacts], lines: Iterable[Line]) -> Iterator[Diagnostic]:
     """Yield the problems of a *check*, except those for which its own *lines* have a fuller finding."""
     shown = {(each.code, each.object) for line in lines for each in line.findings}
     for problem in (each for here in clusters for each in here.diagnostics):

@@ -5,14 +5,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some
 from peerd.model.problems.catalogue import manual_of
 from peerd.model.problems.checks import CHECKS_PAGE
 from peerd.model.record import Record
 from peerd.operate.check.catalogue import CHECKS, MESH_CHECKS, Check
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, only
+from peerd.operate.check.findings import Line, only
 from peerd.operate.check.merging import Group, merge
 from peerd.operate.errors import FINDINGS, NOT_ASKED
 from peerd.operate.times import age, moment, seconds_of
@@ -63,7 +63,7 @@ class Report(Record, frozen=True):
 
     def count(self, level: Level) -> int:
         return sum(
-            finding.level is level
+            finding.severity is level
             for section in self.sections
             for result in section.results
             for finding in result.line.findings
@@ -170,19 +170,19 @@ def _result(
     line = result.line
     yield f"{marks[line.level]} {result.title}: {line.text}"
     for finding in line.findings:
-        bad = finding.level > Level.OK
+        bad = finding.severity > Level.OK
         if not bad and (short or not (verbose or line.listed)):
             continue
-        if finding.text != line.text:
-            yield f"     {marks[finding.level]} {finding.text}"
+        if finding.message != line.text:
+            yield f"     {marks[finding.severity]} {finding.message}"
         for detail in _explain(finding, now, verbose=verbose):
             yield f"        {detail}"
     if line.level >= Level.WARNING:
         yield f"     more: {CHECKS_PAGE}#{result.check.id}"
 
 
-def _explain(finding: Finding, now: float, *, verbose: bool) -> Iterator[str]:
-    bad = finding.level > Level.OK
+def _explain(finding: Diagnostic, now: float, *, verbose: bool) -> Iterator[str]:
+    bad = finding.severity > Level.OK
     if bad or verbose:
         since = (
             f"since {moment(when, now)} ({age(now - when)})" if (when := seconds_of(finding.since)) else ""
@@ -194,9 +194,9 @@ def _explain(finding: Finding, now: float, *, verbose: bool) -> Iterator[str]:
             yield f"still works: {finding.works}"
         if finding.code:
             yield f"code: {finding.code} ({manual_of(finding.code)})"
-        if not finding.text.startswith(finding.object):
+        if not finding.message.startswith(finding.object):
             yield f"in {finding.object}" + (f", {finding.field}" if finding.field else "")
-    if finding.level is not Level.OK:
+    if finding.severity is not Level.OK:
         yield from (f"fix: {fix}" for fix in finding.fixes)
         yield from (f"  {line}" for line in finding.manifest.splitlines())
     if verbose:
@@ -239,10 +239,10 @@ def _checks(section: Section) -> Iterator[dict[str, str]]:
         yield {"id": "access", "description": "Access Check", "result": "skipped", "error": section.problem}
     for result in section.results:
         for finding in result.line.findings or only(Level.OK, result.line.text).findings:
-            entry = {"id": result.check.id, "description": result.title, "result": _RESULTS[finding.level]}
-            bad = finding.level > Level.OK
+            entry = {"id": result.check.id, "description": result.title, "result": _RESULTS[finding.severity]}
+            bad = finding.severity > Level.OK
             reason = f"; {finding.reason}" if finding.reason else ""
-            entry["error" if bad else "message"] = f"{finding.text}{reason}"
+            entry["error" if bad else "message"] = f"{finding.message}{reason}"
             more = {
                 "hint": f"{CHECKS_PAGE}#{result.check.id}" if bad else "",
                 "code": finding.code,

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.scope import SHARING_LABEL
 from peerd.explain.derived import details_of
-from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE
 from peerd.model.mode import RunMode
 from peerd.model.printable import some
@@ -17,7 +17,7 @@ from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import LOSSY
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, found, line_of, only
+from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.check.missing_links import with_missing_links
 from peerd.operate.check.problems import finding_of
 from peerd.operate.overview import BASICS
@@ -63,12 +63,12 @@ def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         fix = f"kubectl label service NAME {SHARING_LABEL} {place}"
         yield only(Level.INFO, "no service is shared with other clusters yet", fix=fix)
         return
-    names = Finding(
+    names = note(
         Level.OK,
         f"global services: {count}",
         details=tuple(conditions(tree)[FEDERATED]["message"] for tree in shared),
     )
-    yield line_of((names, *findings), f"{names.text}; none has a problem")
+    yield line_of((names, *findings), f"{names.message}; none has a problem")
     if here.mode is RunMode.ADDON and not here.has_only_asked_names:
         yield from _unasked_names(here)
 
@@ -97,7 +97,7 @@ def _scoped_namespaces(here: ClusterFacts) -> set[str]:
 
 def _service(
     here: ClusterFacts, tree: Tree, problems: Mapping[tuple[str, str], Sequence[Diagnostic]]
-) -> Iterator[Finding]:
+) -> Iterator[Diagnostic]:
     """Report the problems of one Service.
 
     A condition says since when a problem lasts. If peerd cannot be asked, it is all that is known.
@@ -121,16 +121,16 @@ def _service(
         # A further problem does not change the condition's time, so only the oldest of them began then.
         since = condition["lastTransitionTime"] if len(reported) <= 1 else ""
         for each in reported or [
-            Finding(level, f"{name}: {condition['message']}", name, f"status.conditions[{kind}]")
+            note(level, f"{name}: {condition['message']}", name, f"status.conditions[{kind}]")
         ]:
-            level, fix = Level.UNKNOWN if condition["reason"] == WAITING else each.level, each.fix
+            level, fix = Level.UNKNOWN if condition["reason"] == WAITING else each.severity, each.fix
             if each.code == ReachProblem.NamespaceOutsideMesh.code:
                 ambient = tree["metadata"]["namespace"], "istio.io/dataplane-mode=ambient"
                 fix = here.kubectl("label", "namespace", *ambient)
-            yield replace(each, level=level, since=since, works=still, fix=fix)
+            yield replace(each, severity=level, since=since, works=still, fix=fix)
 
 
-def _forgotten_labels(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
+def _forgotten_labels(here: ClusterFacts, mesh: Mesh) -> Iterator[Diagnostic]:
     """Find the Services that only peers share. An ordinary name spans clusters only if both label it."""
     # Without global names, such a Service has no status, so only the peer's context can tell.
     sharers: dict[str, set[str]] = {}
@@ -150,7 +150,7 @@ def _forgotten_labels(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
         if peers := sorted({*details_of(tree).exporters, *sharers.get(key, ())}):
             fix = here.kubectl("--namespace", namespace, "label", "service", name, SHARING_LABEL)
             problem = CheckProblem.LabelMissing(f"Service/{key}", "metadata.labels", key, some(peers), fix)
-            yield found(
+            yield replace(
                 problem,
                 reason=f"if you mean that, label it {ISTIO_GLOBAL}=false",
                 works="calls within this cluster",

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable, Iterator
 
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.resource import CLUSTER, SHORT_NAMES
 from peerd.model.sizes import SIZES, idle_gateway_mib
 from peerd.model.units import parse_quantity
 from peerd.operate.check.facts import ClusterFacts, containers
-from peerd.operate.check.findings import Finding, found
 from peerd.operate.overview import BASICS
 from peerd.operate.trees import Tree
 
@@ -15,7 +15,7 @@ from peerd.operate.trees import Tree
 _PEERD_SHARE, _GATEWAY_SHARE = 0.6, 0.4
 
 
-def outgrown(here: ClusterFacts) -> Iterator[Finding]:
+def outgrown(here: ClusterFacts) -> Iterator[Diagnostic]:
     """Compare the memory that peerd has, and that the gateway needs for its names, with their limits."""
     pages = here.pages(BASICS)
     peerd = max((page.memory_bytes >> 20 for page in pages), default=0)
@@ -27,14 +27,14 @@ def outgrown(here: ClusterFacts) -> Iterator[Finding]:
         size = next((name for name in covering if SIZES[name].peerd_limit > limit), "")
         fix = f"set size={size} in the chart peerd, and remove its value `resources` if you have set that"
         other = f"set `resources` in the chart peerd, with {_enough(peerd, _PEERD_SHARE)}"
-        yield found(CheckProblem.SizeOutgrown.of("peerd", peerd, limit, fix if size else other))
+        yield CheckProblem.SizeOutgrown.of("peerd", peerd, limit, fix if size else other)
     limit = _limit_mib(here.objects.get("gateway pods", ()), "envoy")
     if limit and gateway > _GATEWAY_SHARE * limit:
         larger = (name for name, to in SIZES.items() if to.gateway_limit > limit)
         size = next((name for name in larger if SIZES[name].gateway_request >= gateway), "")
         fix = f"set size={size} in the chart peerd, and remove any memory from the gateway's parameters"
         other = f"give the container `envoy` {_enough(gateway, _GATEWAY_SHARE)} in the gateway's parameters"
-        yield found(CheckProblem.SizeOutgrown.of("an idle gateway", gateway, limit, fix if size else other))
+        yield CheckProblem.SizeOutgrown.of("an idle gateway", gateway, limit, fix if size else other)
 
 
 def _enough(mib: int, share: float) -> str:

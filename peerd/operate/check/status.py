@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.keys import DRAINING_WEIGHT
 from peerd.model.printable import columns, some
 from peerd.model.problems.checks import CheckProblem
@@ -13,7 +13,6 @@ from peerd.operate.check.calls import worst_first
 from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.conditions_only import is_asked, is_down, why_conditions_may_be_stale, why_not_asked
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding
 from peerd.operate.check.report import Report, Section, merged, total
 from peerd.operate.check.services import shared_count
 from peerd.operate.clusters import peerd_command
@@ -84,17 +83,19 @@ def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[s
     if unasked:
         yield from _not_checked(unasked)
     if not code and (steps := next(_first_steps(report), None)):
-        yield f"But {steps[0].text}."
+        yield f"But {steps[0].message}."
         yield from _some_commands("Next: ", list(dict.fromkeys(step.fix for step in steps)))
     if code or problems or report.count(Level.UNKNOWN):
         yield f"Details: {peerd_command('check', (here.context for here in mesh.clusters), *access)}"
 
 
-def _listed(problems: Sequence[tuple[str, Finding]], now: float | None = None) -> Iterator[str]:
+def _listed(problems: Sequence[tuple[str, Diagnostic]], now: float | None = None) -> Iterator[str]:
     """Yield the first *problems*. With the time *now*, also say since when each has lasted."""
     for place, finding in problems[:_MOST_PROBLEMS]:
         began = seconds_of(finding.since)
-        yield f"{finding.level.name} {place}: " + "; ".join(filter(None, (finding.text, finding.reason)))
+        yield f"{finding.severity.name} {place}: " + "; ".join(
+            filter(None, (finding.message, finding.reason))
+        )
         if began and now is not None:
             works = finding.works and f"; still works: {finding.works}"
             yield f"  since {moment(began, now)} ({age(now - began)}){works}"
@@ -162,8 +163,8 @@ def peers(here: ClusterFacts, mesh: Mesh, section: Section) -> list[PeerStatus]:
     by_conditions = not is_asked(here) and not why_unknown(here)
     worst = {link.object: Level.OK for link in here.links}
     for finding in (finding for result in section.results for finding in result.line.findings):
-        if finding.object in worst and not (by_conditions and finding.level is Level.UNKNOWN):
-            worst[finding.object] = max(worst[finding.object], finding.level)
+        if finding.object in worst and not (by_conditions and finding.severity is Level.UNKNOWN):
+            worst[finding.object] = max(worst[finding.object], finding.severity)
     return [
         PeerStatus(
             name=link.peer,
@@ -240,7 +241,7 @@ def _versions(told: set[str]) -> str:
     return " and ".join(version[:_VERSION_WIDTH] for version in sorted(told)) or "unknown"
 
 
-def _problems(report: Report, checks: Collection[str]) -> list[tuple[str, Finding]]:
+def _problems(report: Report, checks: Collection[str]) -> list[tuple[str, Diagnostic]]:
     """Return the errors, and then the warnings, each with its place. The checks' order puts causes first."""
     order = {check: position for position, check in enumerate(IDS)}
     results = [(section, result) for section in report.sections for result in section.results]
@@ -248,12 +249,12 @@ def _problems(report: Report, checks: Collection[str]) -> list[tuple[str, Findin
         (f"{section.name} {result.line.part}".rstrip(), finding)
         for section, result in sorted(results, key=lambda each: order[each[1].check.id])
         for finding in result.line.findings
-        if finding.level >= Level.WARNING and result.check.id in checks
+        if finding.severity >= Level.WARNING and result.check.id in checks
     ]
-    return sorted(problems, key=lambda problem: problem[1].level, reverse=True)
+    return sorted(problems, key=lambda problem: problem[1].severity, reverse=True)
 
 
-def _first_steps(report: Report) -> Iterator[list[Finding]]:
+def _first_steps(report: Report) -> Iterator[list[Diagnostic]]:
     """Yield the hints that all clusters get, one for each cluster: to link, and to share a Service."""
     for check in _FIRST_STEPS:
         lines = [

@@ -78,13 +78,13 @@ def _problems(report: Report) -> Iterator[Problem]:
     for section in report.sections:
         for result in section.results:
             for each in result.line.findings:
-                if each.level >= Level.WARNING:
+                if each.severity >= Level.WARNING:
                     yield Problem(
-                        level=each.level.name.lower(),
+                        level=each.severity.name.lower(),
                         cluster=section.name if section.is_cluster else "",
                         check=result.check.id,
                         code=each.code,
-                        message="; ".join(filter(None, (each.text, each.reason))),
+                        message="; ".join(filter(None, (each.message, each.reason))),
                         object=each.object,
                         field=each.field,
                         since=each.since,

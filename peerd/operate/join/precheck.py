@@ -6,10 +6,9 @@ from msgspec.structs import replace
 
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.model import forms
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import Mesh
-from peerd.operate.check.findings import Finding, found
 from peerd.operate.check.istio_releases import image_of
 from peerd.operate.clusters import Cluster, access_options
 from peerd.operate.control_plane import PageError
@@ -44,32 +43,32 @@ async def with_join(mesh: Mesh, clusters: Sequence[Cluster], options: Options, v
             )
         sites.append(site)
     names = _give_names(sites)
-    notes = [note for site in sites for note in _needed_flags(site)]
-    findings: list[Finding] = []
+    notes = [text for site in sites for text in _needed_flags(site)]
+    findings: list[Diagnostic] = []
     try:
         findings += await _try_plan(sites, problems, notes) if sites else ()
     except _ERRORS as error:
         problems.append(f"{with_context(error)}; the checks after this one did not run")
     words = [word for context, name in names.items() for word in ("--name", f"{context}={name}")]
     if contexts := _without_balancers(sites, problems):
-        findings.append(Finding(Level.INFO, f"{contexts}: a quota allows no load balancer for the gateway"))
+        findings.append(note(Level.INFO, f"{contexts}: a quota allows no load balancer for the gateway"))
         words += "--node-ports", contexts
     words += ("--values", values_file) if values_file else ()
     command = mesh.join_command(*words, *access_options(options.kubeconfig, clusters[0]), image=options.image)
     refusals = [_refusal(problem) for problem in once(problems, mesh.contexts, "context ")]
     remarks = map(_remark, once(notes, mesh.contexts))
-    verdict = refusals or [Finding(Level.INFO, f"next: {command}")]
+    verdict = refusals or [note(Level.INFO, f"next: {command}")]
     return replace(mesh, joining=(*map(_installed, sites), *remarks, *findings, *verdict))
 
 
-async def _try_plan(sites: Sequence[Site], problems: list[str], notes: list[str]) -> list[Finding]:
+async def _try_plan(sites: Sequence[Site], problems: list[str], notes: list[str]) -> list[Diagnostic]:
     """Add to *problems* and *notes* what the plan has, and return the warnings about ingress gateways."""
     plan = await plan_join(sites)
     notes += plan.notes
     problems += plan.problems
     problems += await dry_run(plan.steps)
     return [
-        found(problem, reason=f"it runs in {site}")
+        replace(problem, reason=f"it runs in {site}")
         for site in sites
         if not site.peerd
         for problem in await unlabelled_ingresses(site)
@@ -96,9 +95,9 @@ def _give_names(sites: Sequence[Site]) -> dict[str, str]:
     return names
 
 
-def _installed(site: Site) -> Finding:
+def _installed(site: Site) -> Diagnostic:
     first, *more = checks.findings(site)
-    return Finding(Level.OK, f"{site}: {first}", details=tuple(more))
+    return note(Level.OK, f"{site}: {first}", details=tuple(more))
 
 
 def _needed_flags(site: Site) -> Iterator[str]:
@@ -107,14 +106,14 @@ def _needed_flags(site: Site) -> Iterator[str]:
         yield f"{site}: istiod needs {', '.join(flags)}; `peerd join` sets that"
 
 
-def _remark(note: str) -> Finding:
-    text, values = _split(note)
-    return Finding(Level.INFO, text, manifest=values)
+def _remark(remark: str) -> Diagnostic:
+    text, values = _split(remark)
+    return note(Level.INFO, text, manifest=values)
 
 
-def _refusal(problem: str) -> Finding:
+def _refusal(problem: str) -> Diagnostic:
     text, values = _split(problem)
-    return replace(found(CheckProblem.CannotJoin.of(text)), manifest=values)
+    return replace(CheckProblem.CannotJoin.of(text), manifest=values)
 
 
 def _split(text: str) -> tuple[str, str]:

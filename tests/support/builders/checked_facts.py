@@ -198,12 +198,12 @@ def mesh(*clusters, precheck=False):
 
 
 def problems(lines):
-    return [each for line in lines for each in line.findings if each.level > Level.OK]
+    return [each for line in lines for each in line.findings if each.severity > Level.OK]
 
 
 def one(lines):
     """Return the only problem, together with the report line that contains it."""
-    problems = [(line, each) for line in lines for each in line.findings if each.level > Level.OK]
+    problems = [(line, each) for line in lines for each in line.findings if each.severity > Level.OK]
     assert len(problems) == 1, problems
     return problems[0]
 

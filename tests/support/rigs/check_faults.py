@@ -9,9 +9,8 @@ from typing import Any, NamedTuple
 
 from peerd.identity import ca_create
 from peerd.identity.x509_builder import Issuer
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.keys import IMPORTERS
-from peerd.operate.check.findings import Finding
 from peerd.operate.check.report import Report
 from tests.support.builders.kube_objects import SYSTEM, kube_object, pod
 from tests.support.fakes.istiod_stand_in import Istiod
@@ -34,13 +33,13 @@ class Fault(NamedTuple):
     fix: str
     level: Level = Level.ERROR
 
-    def named_in(self, report: Report) -> Finding | None:
+    def named_in(self, report: Report) -> Diagnostic | None:
         for section in report.sections:
             for result in section.results:
                 for finding in result.line.findings:
                     if (
                         result.check.id == self.check
-                        and finding.level is self.level
+                        and finding.severity is self.level
                         and finding.object == self.object
                         and self.fix in finding.fix
                     ):

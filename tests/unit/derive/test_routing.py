@@ -236,13 +236,13 @@ def test_status_and_page_say_where_calls_go_and_are_not_green_while_they_fail():
     )
     assert "north (unreachable), west" in mesh.conditions()[FEDERATED][1]
     (finding,) = verdicts.served_name(mesh.shown())
-    assert (finding.word, finding.reason) == ("moved", "north does not answer probes; calls go to west")
+    assert (finding.state, finding.message) == ("moved", "north does not answer probes; calls go to west")
     assert mesh.east.affected == {"istio-system/north": Affected(moved=1)}
     assert mesh.east.world.served_names.affected() == [NAME]
 
     mesh.probed("west", FAILING)
     assert mesh.conditions()[ROUTED][0] == mesh.conditions()[REACHABLE][0] == "False, NoWay"
-    assert verdicts.served_name(mesh.shown())[0].level is Level.ERROR
+    assert verdicts.served_name(mesh.shown())[0].severity is Level.ERROR
     assert set(mesh.east.affected.values()) == {Affected(failing=1)}
 
 

@@ -450,7 +450,7 @@ def test_status_and_page_show_shares_and_reasons():
         ("north", 0, Reason.NO_WEIGHT),
         ("west", 55, Reason.SERVING),
     ]
-    assert verdicts.served_name(mesh.shown())[0].level is Level.OK
+    assert verdicts.served_name(mesh.shown())[0].severity is Level.OK
     mesh.east.apply([steered(weights="west=1")])
     assert mesh.conditions()[ROUTED][1].startswith(f"calls to {HOST} go to west;")
 

@@ -31,7 +31,7 @@ def test_the_state_of_a_silent_cluster_is_unknown():
     gone = shows("west", alone, PeerState.STALE, last_heartbeat=NOW - 500)
     _, west = mesh(snapshot(peers=(gone,), view=OWN))
     assert west.unknown_since == NOW - 500
-    assert member(west).level is Level.UNKNOWN
+    assert member(west).severity is Level.UNKNOWN
 
 
 def test_a_cluster_without_names_links_and_problems_shares_its_view():

@@ -4,15 +4,15 @@ from itertools import combinations
 
 from peerd.model.diagnostic import Level
 from peerd.observe.page.mesh_picture import DrawnLink, Site, draw_mesh, group
-from peerd.observe.page.verdicts import Verdict
+from peerd.observe.page.verdicts import badge
 from tests.support.oracles.html_page import read_page
 
-LIVE, STALE = Verdict(Level.OK, "live"), Verdict(Level.ERROR, "stale")
-OWN = Site("", "east", Verdict(Level.OK, "ready"))
+LIVE, STALE = badge(Level.OK, "live"), badge(Level.ERROR, "stale")
+OWN = Site("", "east", badge(Level.OK, "ready"))
 
 
 def sites(count, verdict=LIVE):
-    return tuple(Site(f"{verdict.word}-{i}", f"c{i}", verdict) for i in range(count))
+    return tuple(Site(f"{verdict.state}-{i}", f"c{i}", verdict) for i in range(count))
 
 
 def draw(others, links):
@@ -45,8 +45,8 @@ def test_boxes_do_not_cover_each_other():
 
 
 def test_many_clusters_are_grouped_by_state():
-    grouped = group((*sites(1990), *sites(9, Verdict(Level.WARNING, "incomplete")), *sites(1, STALE)))
-    assert [(site.label, site.verdict.word) for site in grouped] == [
+    grouped = group((*sites(1990), *sites(9, badge(Level.WARNING, "incomplete")), *sites(1, STALE)))
+    assert [(site.label, site.verdict.state) for site in grouped] == [
         ("c0", "stale"),
         ("9 peers", "incomplete"),
         ("1,990 peers", "live"),

@@ -44,13 +44,13 @@ def judge(view, path):
 )
 def test_connection_to_a_peer(view, level, word):
     (judged,) = judge(view, Path.REACHED)
-    assert (judged.level, judged.word) == (level, word)
-    assert level < Level.WARNING or judged.reason
+    assert (judged.severity, judged.state) == (level, word)
+    assert level < Level.WARNING or judged.message
 
 
 def test_every_state_of_a_peer_is_judged():
     for state in PeerState:
-        assert judge(peer("w", state), Path.REACHED)[0].word
+        assert judge(peer("w", state), Path.REACHED)[0].state
 
 
 @pytest.mark.parametrize(
@@ -64,22 +64,22 @@ def test_every_state_of_a_peer_is_judged():
     ],
 )
 def test_path_to_the_endpoints_of_a_peer(path, words):
-    assert [each.word for each in judge(peer("w"), path)] == words
+    assert [each.state for each in judge(peer("w"), path)] == words
 
 
 def test_a_peer_without_services_needs_no_gateway():
-    assert [each.word for each in judge(peer("w", services=0), Path.UNKNOWN)] == ["live"]
+    assert [each.state for each in judge(peer("w", services=0), Path.UNKNOWN)] == ["live"]
 
 
 def test_draining_is_shown_and_no_problem():
     west = peer("w")
     remote = msgspec.structs.replace(west.remote, draining=75)
     live, draining = judge(msgspec.structs.replace(west, remote=remote), Path.REACHED)
-    assert (live.word, draining.word, draining.level) == ("live", "draining", Level.INFO)
-    assert "75 %" in draining.reason
+    assert (live.state, draining.state, draining.severity) == ("live", "draining", Level.INFO)
+    assert "75 %" in draining.message
     own = snapshot(info=PeerInfo("east", "east-net", "cluster.local", "lineage", draining=100))
     assert (
-        dict(own_cluster.cluster_verdicts(own, mesh(own)))["Requests from other clusters"].word == "draining"
+        dict(own_cluster.cluster_verdicts(own, mesh(own)))["Requests from other clusters"].state == "draining"
     )
 
 
@@ -87,9 +87,9 @@ def test_an_outdated_address_is_reported():
     west = peer("w")
     moved = msgspec.structs.replace(west.remote, outdated="the gateway is no longer at 203.0.113.7")
     drifted, live = judge(msgspec.structs.replace(west, remote=moved), Path.REACHED)
-    assert (drifted.level, drifted.word) == (Level.WARNING, "old address")
-    assert "peerd multicluster link" in drifted.advice
-    assert live.word == "live"
+    assert (drifted.severity, drifted.state) == (Level.WARNING, "old address")
+    assert "peerd multicluster link" in drifted.fix
+    assert live.state == "live"
 
 
 @pytest.mark.parametrize(
@@ -108,8 +108,8 @@ def test_an_outdated_address_is_reported():
 )
 def test_global_name(clusters, conflict, level, word):
     judged = verdicts.served_name(name("a", *clusters, conflict=conflict))[0]
-    assert (judged.level, judged.word) == (level, word)
-    assert judged.advice or level < Level.WARNING
+    assert (judged.severity, judged.state) == (level, word)
+    assert judged.fix or level < Level.WARNING
 
 
 @pytest.mark.parametrize(
@@ -124,7 +124,7 @@ def test_global_name(clusters, conflict, level, word):
 )
 def test_client(view, level, word):
     judged = verdicts.client(stream("z", view, TypeView(DEBUG, "a", NOW, "a")), NOW)
-    assert (judged.level, judged.word) == (level, word)
+    assert (judged.severity, judged.state) == (level, word)
 
 
 @pytest.mark.parametrize(
@@ -132,15 +132,17 @@ def test_client(view, level, word):
     [(300, 400, Level.OK), (29, 400, Level.WARNING), (6, 400, Level.ERROR), (-1, 400, Level.ERROR)],
 )
 def test_certificates_are_renewed_in_time(days, lived, level):
-    assert own_cluster.expiry((certificate(300), certificate(days, lived=lived)), NOW, "certs").level is level
-    assert own_cluster.expiry((certificate(3, lived=4),), NOW, "certs").level is Level.OK
-    assert own_cluster.expiry((), NOW, "certs").level is Level.UNKNOWN
+    assert (
+        own_cluster.expiry((certificate(300), certificate(days, lived=lived)), NOW, "certs").severity is level
+    )
+    assert own_cluster.expiry((certificate(3, lived=4),), NOW, "certs").severity is Level.OK
+    assert own_cluster.expiry((), NOW, "certs").severity is Level.UNKNOWN
 
 
 def test_an_old_root_is_a_warning_while_another_one_is_used():
     old, new = certificate(-1, key="old"), certificate(3000, key="new")
     for used, level in (("new", Level.WARNING), ("old", Level.ERROR), ("", Level.ERROR)):
-        assert own_cluster.root_expiry(CertificatesView((), (old, new), used), NOW).level is level
+        assert own_cluster.root_expiry(CertificatesView((), (old, new), used), NOW).severity is level
 
 
 def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
@@ -151,7 +153,7 @@ def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
         withheld_for=("istio-system/west",),
         taken_at=NOW + DAY,
     )
-    judged = {title: verdict.level for title, verdict in own_cluster.cluster_verdicts(facts, mesh(facts))}
+    judged = {title: verdict.severity for title, verdict in own_cluster.cluster_verdicts(facts, mesh(facts))}
     assert judged == {
         "State": Level.OK,
         "Writes status": Level.ERROR,
@@ -159,8 +161,8 @@ def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
         "Root certificates": Level.UNKNOWN,
         "Names": Level.WARNING,
     }
-    assert own_cluster.writer(PublishingView(False, "peerd-1", 0)).word == "another replica"
-    assert own_cluster.writer(None).level is Level.INFO
+    assert own_cluster.writer(PublishingView(False, "peerd-1", 0)).state == "another replica"
+    assert own_cluster.writer(None).severity is Level.INFO
 
 
 def test_each_advice_leads_to_a_section_of_the_manual():
@@ -184,4 +186,4 @@ def test_each_advice_leads_to_a_section_of_the_manual():
 def test_failed_connections_between_clusters_are_an_error_if_they_are_many(opened, failed, level, word):
     counted = Pair("east", "west", "source", opened, failed, reasons={"CONNECT_FAILURE": failed or 0})
     verdict = verdicts.pair(counted)
-    assert (verdict.level, verdict.word) == (level, word)
+    assert (verdict.severity, verdict.state) == (level, word)

@@ -196,7 +196,7 @@ def test_our_own_service_is_listed_when_it_fails_and_is_mended_but_not_when_it_i
     unready = pod("reviews-1", "reviews", "10.1.0.1", node="n1", ready=False)
     for change in (unready, OURS, unready, gone("Service", "shop", "reviews")):
         rig.change(change)
-    words = [each.verdicts[0].word for each in rig.history.changes()]
+    words = [each.verdicts[0].state for each in rig.history.changes()]
     assert words == ["not reachable", "mended", "not reachable"]
 
 
@@ -209,7 +209,7 @@ def test_the_list_is_limited_and_busy_names_do_not_push_out_a_peer():
     changes = rig.history.changes()
     assert len(changes) == limits.CHANGES.value + 1
     assert (len(changes[0].names), changes[0].count) == (limits.CHANGE_NAMES.value, 500)
-    assert changes[-1].verdicts[0].word == "gateway silent"
+    assert changes[-1].verdicts[0].state == "gateway silent"
 
 
 # -- ztunnels --------------------------------------------------------------------------------------------

@@ -37,15 +37,15 @@ def test_without_affected_names_nothing_is_reported():
 def test_moved_calls_are_a_warning_even_if_only_one_replica_moves_them():
     standby = ServingCluster("south", "istio-system/south", 2, reason=Reason.FARTHER)
     _, finding = one(lines([], [name("a", Effect.MOVED, north(0), standby, WEST)]))
-    assert (finding.level, finding.text) == (Level.WARNING, "calls to a.shop.mesh.internal avoid north")
+    assert (finding.severity, finding.message) == (Level.WARNING, "calls to a.shop.mesh.internal avoid north")
     assert (finding.reason, finding.works) == ("north does not answer probes", "the calls, which go to west")
 
 
 @pytest.mark.provokes("CallsHaveNoPath")
 def test_names_without_another_path_are_an_error():
     _, finding = one(lines([name(f"s{number}", Effect.FAILING, north(100)) for number in range(7)]))
-    assert (finding.level, finding.object) == (Level.ERROR, "Gateway/istio-system/north")
-    assert finding.text.endswith("s4.shop.mesh.internal and 2 more have no path that works")
+    assert (finding.severity, finding.object) == (Level.ERROR, "Gateway/istio-system/north")
+    assert finding.message.endswith("s4.shop.mesh.internal and 2 more have no path that works")
     assert len(finding.details) == 7
 
 

@@ -61,7 +61,7 @@ def test_an_unready_pod_is_an_error_with_its_reason_and_age():
     statuses = [{"name": "main", "state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off"}}}]
     pods = (pod("ztunnel-a"), pod("ztunnel-b", ready=False, containerStatuses=statuses))
     line, problem = one(lines(components.pods, cluster("east", ztunnel_pods=pods)))
-    assert (line.part, problem.level) == ("(ztunnel)", Level.ERROR)
+    assert (line.part, problem.severity) == ("(ztunnel)", Level.ERROR)
     assert (problem.object, problem.since) == ("Pod/istio-system/ztunnel-b", HOURS_AGO)
     assert "CrashLoopBackOff" in problem.reason
     assert problem.fix == "kubectl --context east describe pod ztunnel-b --namespace istio-system"
@@ -71,9 +71,9 @@ def test_an_unready_pod_is_an_error_with_its_reason_and_age():
 def test_a_new_pod_may_be_unready_while_others_serve():
     new = pod("peerd-1", ready=False, startTime=SECONDS_AGO)
     _, problem = one(lines(components.pods, cluster("east", peerd_pods=(pod("peerd-0"), new))))
-    assert problem.level is Level.WARNING
+    assert problem.severity is Level.WARNING
     _, problem = one(lines(components.pods, cluster("east", peerd_pods=(new,))))
-    assert problem.level is Level.ERROR
+    assert problem.severity is Level.ERROR
 
 
 @pytest.mark.provokes("PodRestarted")
@@ -85,7 +85,7 @@ def test_a_restart_within_the_hour_is_a_warning():
         )
 
     _, problem = one(lines(components.pods, cluster("east", peerd_pods=(restarted(SECONDS_AGO),))))
-    assert (problem.level, "OOMKilled" in problem.reason) == (Level.WARNING, True)
+    assert (problem.severity, "OOMKilled" in problem.reason) == (Level.WARNING, True)
     assert problems(lines(components.pods, cluster("east", peerd_pods=(restarted(HOURS_AGO),)))) == []
 
 
@@ -108,7 +108,7 @@ def test_a_program_without_pods_and_a_node_without_a_pod_are_errors():
         },
     )
     _, problem = one(lines(components.pods, cluster("east", daemon_sets=daemons)))
-    assert (problem.text, problem.object) == (
+    assert (problem.message, problem.object) == (
         "1 Nodes have no Pod of ztunnel",
         "DaemonSet/istio-system/ztunnel",
     )
@@ -116,7 +116,7 @@ def test_a_program_without_pods_and_a_node_without_a_pod_are_errors():
 
 def test_a_gateway_that_runs_elsewhere_has_no_pods():
     here = cluster("east", gateway_pods=())
-    assert one(lines(components.pods, here))[1].level is Level.ERROR
+    assert one(lines(components.pods, here))[1].severity is Level.ERROR
     here.objects["gateways"][0]["spec"]["addresses"] = [{"value": "203.0.113.9"}]
     assert problems(lines(components.pods, here)) == []
 
@@ -154,7 +154,7 @@ def test_the_features_that_connected_ztunnels_lack_are_named():
     ]
     _, line = lines(components.versions, cluster("east", replicas=(replica("east", syncz=rows),)))
     assert line.level is Level.INFO
-    assert [each.text for each in line.findings] == [
+    assert [each.message for each in line.findings] == [
         "a ztunnel without a version may lack visibility, canonical, dry_run, service_accounts (vm)",
         "ztunnel 1.30.3 lacks visibility, weighted_waypoints (a and 1 more)",
     ]

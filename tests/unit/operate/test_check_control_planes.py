@@ -69,7 +69,7 @@ def test_no_flags_matter_without_an_istiod():
 )
 def test_a_wrong_flag_of_istiod_is_named_with_the_right_value(flags, command):
     _, problem = one(lines(control_planes.env, joined(istiod(**flags))))
-    assert (problem.level, problem.object) == (Level.ERROR, "Deployment/istio-system/istiod")
+    assert (problem.severity, problem.object) == (Level.ERROR, "Deployment/istio-system/istiod")
     assert f"set env deployment/istiod {command} --namespace istio-system" in problem.fix
 
 
@@ -84,7 +84,7 @@ def test_one_replica_must_write():
     idle = overview("east", writer={"holder": "", "here": False, "pending": 3})
     here = cluster("east", replicas=(replica("east", overview=idle, diagnostics=[REFUSED]),))
     _, problem = one(lines(control_planes.writer, here))
-    assert (problem.level, problem.fix) == (Level.ERROR, "grant it to ServiceAccount peerd")
+    assert (problem.severity, problem.fix) == (Level.ERROR, "grant it to ServiceAccount peerd")
     assert "leases" in problem.reason
     second = replica("east", name="peerd-1")
     assert problems(lines(control_planes.writer, cluster("east", replicas=(*here.replicas, second)))) == []
@@ -95,9 +95,9 @@ def test_a_change_of_the_writer_is_no_error():
     idle = overview("east", writer={"holder": "peerd-9_1", "here": False, "pending": 0})
     lease = {"metadata": metadata("peerd"), "spec": {"renewTime": "2025-12-22T10:39:50.000000Z"}}
     here = cluster("east", replicas=(replica("east", overview=idle),), leases=(lease,))
-    assert one(lines(control_planes.writer, here))[1].level is Level.WARNING
+    assert one(lines(control_planes.writer, here))[1].severity is Level.WARNING
     lease["spec"]["renewTime"] = "2025-12-22T09:00:00.000000Z"
-    assert one(lines(control_planes.writer, here))[1].level is Level.ERROR
+    assert one(lines(control_planes.writer, here))[1].severity is Level.ERROR
 
 
 @pytest.mark.provokes("RemoteSecretLeft", "EntriesOfFormerLinks")
@@ -105,7 +105,10 @@ def test_leftovers_are_warnings_with_the_command_that_deletes_them():
     writer = {"holder": "a", "here": True, "pending": 0, "leftoverSecrets": ["istio-remote-secret-west"]}
     here = cluster("east", replicas=(replica("east", overview=overview("east", writer=writer)),))
     _, problem = one(lines(control_planes.stale, here))
-    assert (problem.level, problem.object) == (Level.WARNING, "Secret/istio-system/istio-remote-secret-west")
+    assert (problem.severity, problem.object) == (
+        Level.WARNING,
+        "Secret/istio-system/istio-remote-secret-west",
+    )
     assert (
         problem.fix
         == "kubectl --context east delete secret istio-remote-secret-west --namespace istio-system"
@@ -126,7 +129,7 @@ def test_in_addon_an_idle_istiod_without_flags_is_a_warning_also_during_a_rollou
     idle = istiod()
     idle["metadata"]["name"] = "canary"
     (finding,) = lines(control_planes.env, joined(right, idle))[0].findings
-    assert (finding.level, finding.object) == (Level.WARNING, "Deployment/istio-system/canary")
+    assert (finding.severity, finding.object) == (Level.WARNING, "Deployment/istio-system/canary")
 
 
 def test_a_mirror_that_no_istiod_reads_is_reported_on_its_link():

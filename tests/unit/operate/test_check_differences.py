@@ -56,8 +56,8 @@ def test_equal_clusters_pass():
 def test_one_context_names_the_service_the_clusters_and_the_next_command():
     facts = checked(three(policy("reviews", B, labels=REVIEWS), mtls("a", "STRICT")), 1)
     _, finding = one(differences(facts))
-    assert (finding.level, finding.object) == (Level.WARNING, "Service/shop/reviews")
-    assert finding.text == (
+    assert (finding.severity, finding.object) == (Level.WARNING, "Service/shop/reviews")
+    assert finding.message == (
         "shop/reviews has other authorization policies in west than in east, north;"
         " other peer authentication in west than in east, north"
     )
@@ -82,7 +82,7 @@ def test_a_difference_that_only_one_cluster_sees_has_a_command_too():
 
 def test_a_waypoint_in_one_cluster_is_reported():
     _, finding = one(differences(checked(three(waypoint(), reviews("wp")), 1)))
-    assert finding.text == "shop/reviews has a waypoint in west, but none in east, north"
+    assert finding.message == "shop/reviews has a waypoint in west, but none in east, north"
     assert "diff <(kubectl --context west get namespace/shop service/reviews " in finding.fix
 
 
@@ -109,7 +109,7 @@ def test_services_beyond_the_limit_are_counted(monkeypatch):
     monkeypatch.setattr(page, "DIFFERENCES_PAGE", limits.DIFFERENCES_PAGE._replace(value=1))
     services = [reviews(name=name) for name in "abc"]
     clusters = [cluster("east", *services), cluster("west", *services, policy("all", A))]
-    assert [each.text for each in problems(differences(checked(clusters, 1)))] == [
+    assert [each.message for each in problems(differences(checked(clusters, 1)))] == [
         "shop/a has other authorization policies in east than in west",
         "2 more services differ",
     ]

@@ -43,7 +43,7 @@ def test_linked_clusters_are_fine():
     east, west = cluster("east", "west"), cluster("west", "east")
     assert problems(all_lines(east, west) + all_lines(west, east)) == []
     (line,) = lines(links.peers, east, west)
-    assert [each.text for each in line.findings] == ["Connected to west via 203.0.113.7"]
+    assert [each.message for each in line.findings] == ["Connected to west via 203.0.113.7"]
 
 
 @pytest.mark.provokes("PeerDisconnected")
@@ -55,7 +55,7 @@ def test_a_lost_peer_is_named_with_reason_age_and_what_stays():
     (line,) = lines(links.peers, here)
     (finding,) = line.findings
     assert line.text == "not connected to 1 of 1 peers"
-    assert finding.text == "Disconnected from west (address: 203.0.113.7)"
+    assert finding.message == "Disconnected from west (address: 203.0.113.7)"
     assert (finding.object, finding.since) == ("Gateway/istio-system/west", HOURS_AGO)
     assert finding.reason == "no heartbeat for 45 seconds"
     assert finding.works.startswith("the 2 services of west are kept until ")
@@ -68,20 +68,20 @@ def test_a_peer_must_be_connected_on_every_replica():
     broken = replica("east", name="peerd-1", peers=rows)
     here = cluster("east", "west", replicas=(replica("east", "west"), broken))
     _, problem = one(lines(links.peers, here))
-    assert (problem.level, problem.reason) == (Level.ERROR, "Pod peerd-1: no route to host")
+    assert (problem.severity, problem.reason) == (Level.ERROR, "Pod peerd-1: no route to host")
 
 
 def test_without_peerds_pages_the_conditions_count():
     """The debug pages cannot be read if peerd is release 0.1.0, or if the user has no rights on Pods."""
     here = msgspec.structs.replace(cluster("east", "west"), replicas=(), unknown={"peerd": "no right"})
-    assert {each.level for each in problems(all_lines(here))} == {Level.UNKNOWN}
+    assert {each.severity for each in problems(all_lines(here))} == {Level.UNKNOWN}
     _, unsure = one(lines(links.peers, here))  # a good status may be outdated if peerd has stopped
-    assert (unsure.level, unsure.reason) == (Level.UNKNOWN, "no right")
+    assert (unsure.severity, unsure.reason) == (Level.UNKNOWN, "no right")
     lost = link("west", "west")
     lost["status"]["conditions"][1] = condition("gloo.solo.io/PeerConnected", "False", "no heartbeat")
     here.objects["gateways"] = (lost,)
     _, problem = one(lines(links.peers, here))
-    assert (problem.level, problem.reason, problem.works) == (
+    assert (problem.severity, problem.reason, problem.works) == (
         Level.ERROR,
         "no heartbeat",
         "imported services stay",
@@ -109,7 +109,7 @@ def test_each_step_of_a_dial_has_its_fix(step, reason, cause, part_of_fix):
     peerd.probes["istio-system/west"] = probe([dial("203.0.113.7:15012", step, reason, cause=cause)])
     east, west = cluster("east", "west", replicas=(peerd,)), cluster("west", "east")
     _, problem = one(lines(links.control, east, west))
-    assert problem.level is Level.ERROR
+    assert problem.severity is Level.ERROR
     assert problem.reason.endswith(f"{step}: {reason}")
     assert part_of_fix in problem.fix
     assert problems(lines(links.data, east, west)) == []
@@ -122,7 +122,7 @@ def test_one_dead_address_of_several_is_a_warning():
         data=[dial("203.0.113.7:15008"), dial("203.0.113.8:15008", "tcp", "x")]
     )
     _, problem = one(lines(links.data, cluster("east", "west", replicas=(peerd,))))
-    assert (problem.level, "203.0.113.8:15008" in problem.text) == (Level.WARNING, True)
+    assert (problem.severity, "203.0.113.8:15008" in problem.message) == (Level.WARNING, True)
 
 
 def test_clusters_on_one_network_need_no_gateway():
@@ -138,7 +138,7 @@ def test_a_link_in_one_direction_is_a_warning_if_the_other_cluster_shares_someth
     shared = {"metadata": metadata("a", "shop"), "status": {"conditions": [condition(FEDERATED)]}}
     east = cluster("east", "west", services=(shared,))
     _, problem = one(lines(links.peers, west, east))
-    assert (problem.level, problem.fix) == (Level.WARNING, "peerd multicluster link --from west --to east")
+    assert (problem.severity, problem.fix) == (Level.WARNING, "peerd multicluster link --from west --to east")
     assert "shop/a" in problem.reason
 
 
@@ -156,7 +156,7 @@ def test_a_gateway_without_an_address_is_an_error_and_a_node_port_is_fine():
     page = overview("east", gateway={"namespace": "istio-system", "addresses": [entrance]})
     here = cluster("east", gateways=(nodes,), replicas=(replica("east", overview=page),))
     (line,) = lines(links.gateway, here)
-    assert line.findings[0].text == "istio-system/istio-eastwest available at 10.0.0.1:31008"
+    assert line.findings[0].message == "istio-system/istio-eastwest available at 10.0.0.1:31008"
 
 
 @pytest.mark.provokes("NoGateway")
@@ -164,13 +164,13 @@ def test_a_cluster_without_a_gateway_is_fine_unless_it_is_to_be_linked():
     here = cluster("east", gateways=())
     assert problems(lines(links.gateway, here)) == []
     _, problem = one(lines(links.gateway, here, precheck=True))
-    assert (problem.level, problem.fix) == (Level.WARNING, "peerd multicluster expose --context east")
+    assert (problem.severity, problem.fix) == (Level.WARNING, "peerd multicluster expose --context east")
 
 
 def test_a_link_with_an_old_address_is_a_warning_with_the_command_that_corrects_it():
     outdated = LinkProblem.LinkOutdated("Gateway/istio-system/west", "spec.addresses", "moved", "fix")
     _, problem = one(checked("drift", outdated))
-    assert (problem.level, problem.field) == (Level.WARNING, "spec.addresses")
+    assert (problem.severity, problem.field) == (Level.WARNING, "spec.addresses")
     assert problem.fix == "peerd multicluster link --from east --to west"
 
 
@@ -178,7 +178,7 @@ def test_a_peer_whose_services_are_still_being_read_is_not_known_yet():
     rows = [peer_row("istio-system/west", "west", "syncing")]
     here = cluster("east", "west", replicas=(replica("east", "west", peers=rows),))
     _, problem = one(lines(links.peers, here))
-    assert (problem.level, problem.reason) == (Level.UNKNOWN, "its services are still being read")
+    assert (problem.severity, problem.reason) == (Level.UNKNOWN, "its services are still being read")
 
 
 @pytest.mark.provokes("ImportsRefused")
@@ -186,7 +186,7 @@ def test_refused_resources_of_a_connected_peer_are_a_warning():
     rows = [peer_row("istio-system/west", "west", refused={"shop/a": "a port is named twice"})]
     here = cluster("east", "west", replicas=(replica("east", "west", peers=rows),))
     _, problem = one(lines(links.peers, here))
-    assert (problem.level, problem.reason) == (Level.WARNING, "shop/a: a port is named twice")
+    assert (problem.severity, problem.reason) == (Level.WARNING, "shop/a: a port is named twice")
 
 
 @pytest.mark.parametrize(
@@ -202,7 +202,7 @@ def test_a_connection_that_is_being_made_again_is_no_error(since, dialled, level
     rows = [peer_row("istio-system/west", "west", "connecting", since=since)]
     lost = replica("east", peers=rows)
     lost.probes["istio-system/west"] = probe([dialled])
-    assert one(lines(links.peers, cluster("east", "west", replicas=(lost,))))[1].level is level
+    assert one(lines(links.peers, cluster("east", "west", replicas=(lost,))))[1].severity is level
 
 
 @pytest.mark.provokes("PeerHasBrokenLinks")
@@ -236,7 +236,7 @@ def test_clusters_that_were_not_asked_are_checked_by_their_shared_views():
     ]
     here = cluster("east", "west", replicas=(replica("east", "west", mesh=rows),))
     (line,) = lines(links.other_clusters, here, cluster("west", "east"))
-    assert [(each.level, each.text.split()[0]) for each in line.findings] == [
+    assert [(each.severity, each.message.split()[0]) for each in line.findings] == [
         (Level.INFO, "far"),
         (Level.UNKNOWN, "lost:"),
         (Level.OK, "north:"),
@@ -263,8 +263,8 @@ def test_node_ports_that_no_peer_learns_are_not_shown_with_the_addresses_of_anot
     page = overview("east", gateway={"namespace": "istio-eastwest", "addresses": [entrance]})
     here = cluster("east", gateways=(nodes,), replicas=(replica("east", overview=page),))
     _, finding = one(lines(links.gateway, here))
-    assert (finding.code, finding.level) == ("GatewayNotReady", Level.WARNING)
-    assert "istio-eastwest is older" in finding.text
+    assert (finding.code, finding.severity) == ("GatewayNotReady", Level.WARNING)
+    assert "istio-eastwest is older" in finding.message
 
 
 @pytest.mark.parametrize(("others", "found"), [(["west"], "west"), (["west", "north"], ""), ([], "")])

@@ -58,7 +58,7 @@ def test_an_expiring_ca_is_reported_in_time(begin, end, level):
     certs = overview("east")["certificates"]
     ca = {**certs["chain"][0], "notBefore": f"{begin}T00:00:00Z", "notAfter": f"{end}T00:00:00Z"}
     bad = problems(certificates.certs(mesh(telling("east", certificates={**certs, "chain": [ca]}))))
-    assert [each.level for each in bad] == ([] if level is None else [level])
+    assert [each.severity for each in bad] == ([] if level is None else [level])
     if bad:
         assert "peerd certs rotate" in bad[0].fix
 
@@ -66,7 +66,7 @@ def test_an_expiring_ca_is_reported_in_time(begin, end, level):
 @pytest.mark.provokes("RootNotTrusted")
 def test_linked_clusters_must_trust_each_others_root():
     west = under_another_root("west", "east")
-    texts = [each.text for each in problems(certificates.certs(mesh(EAST, west)))]
+    texts = [each.message for each in problems(certificates.certs(mesh(EAST, west)))]
     assert texts == ["east does not trust the root of west", "west does not trust the root of east"]
     strangers = cluster("east"), under_another_root("west")
     assert problems(certificates.certs(mesh(*strangers))) == []
@@ -93,8 +93,8 @@ def test_data_planes_need_a_root_before_it_is_used():
     west = under_another_root("west", "east")
     west.objects["roots"] = (roots_config_map(ROOT, OTHER),)
     _, problem = one(certificates.roots(mesh(EAST, west)))
-    assert (problem.level, problem.object) == (Level.ERROR, "ConfigMap/istio-system/istio-ca-root-cert")
-    assert problem.text == "ztunnels and gateways of east lack the root of west"
+    assert (problem.severity, problem.object) == (Level.ERROR, "ConfigMap/istio-system/istio-ca-root-cert")
+    assert problem.message == "ztunnels and gateways of east lack the root of west"
     east = cluster("east", "west", roots=(roots_config_map(ROOT, OTHER),))
     assert problems(certificates.roots(mesh(east, west))) == []
     joined = cluster(
@@ -115,7 +115,7 @@ def test_a_missing_network_label_has_its_command():
     )
     east.objects["gateways"][0]["metadata"]["labels"] = {}
     _, problem = one(networks.network(mesh(east, WEST)))
-    assert (problem.level, problem.object) == (Level.ERROR, "Namespace/istio-system")
+    assert (problem.severity, problem.object) == (Level.ERROR, "Namespace/istio-system")
     assert "label namespace istio-system topology.istio.io/network=east-net" in problem.fix
 
 
@@ -172,7 +172,7 @@ def test_gateway_link_and_ztunnel_must_say_the_same_network():
 def test_two_clusters_with_one_id_are_an_error_and_one_cluster_named_twice_is_not():
     first, twin = cluster("east"), telling("east", lineage="another")
     _, problem = one(networks.network(mesh(first, twin)))
-    assert (problem.level, problem.field) == (Level.ERROR, "--cluster-id")
+    assert (problem.severity, problem.field) == (Level.ERROR, "--cluster-id")
     assert problems(networks.network(mesh(first, cluster("east")))) == []
 
 
@@ -180,7 +180,7 @@ def test_two_clusters_with_one_id_are_an_error_and_one_cluster_named_twice_is_no
 def test_a_link_must_name_the_peers_trust_domain():
     west = telling("west", trustDomain="west.local")
     _, problem = one(networks.trust(EAST, mesh(EAST, west)))
-    assert (problem.level, problem.object) == (Level.ERROR, "Gateway/istio-system/west")
+    assert (problem.severity, problem.object) == (Level.ERROR, "Gateway/istio-system/west")
     assert "gateway.istio.io/trust-domain=west.local" in problem.fix
     right = link("west", "west", **{"gateway.istio.io/trust-domain": "west.local"})
     east = cluster("east", gateways=(right,))
@@ -189,12 +189,14 @@ def test_a_link_must_name_the_peers_trust_domain():
 
 def test_one_context_of_several_clusters_says_what_was_not_compared():
     findings = problems([*certificates.certs(mesh(EAST)), *certificates.roots(mesh(EAST))])
-    assert [(each.level, each.text) for each in findings] == [(Level.UNKNOWN, "not compared with west")] * 2
+    assert [(each.severity, each.message) for each in findings] == [
+        (Level.UNKNOWN, "not compared with west")
+    ] * 2
     assert "--contexts" in findings[0].fix
     assert problems(networks.trust(EAST, mesh(EAST))) == []
     lost = replica("east", peers=[peer_row("istio-system/west", "west", "refused")])
     here = cluster("east", "west", replicas=(lost,))
-    assert one(networks.trust(here, mesh(here)))[1].level is Level.UNKNOWN
+    assert one(networks.trust(here, mesh(here)))[1].severity is Level.UNKNOWN
 
 
 @pytest.mark.provokes("TrustDomainNotListed")
@@ -217,7 +219,7 @@ def test_a_peerd_that_cannot_be_asked_leads_to_no_advice_about_the_network(argum
     if arguments is None:
         del here.objects["peerd deployments"]
     found = problems(networks.network(mesh(replace(here, replicas=()))))
-    assert [(each.level, each.fix) for each in found] == [(level, "") for level in levels]
+    assert [(each.severity, each.fix) for each in found] == [(level, "") for level in levels]
 
 
 def test_no_advice_labels_the_namespace_of_a_running_istio():

@@ -94,4 +94,6 @@ def test_policies_that_a_listed_trust_domain_widens_are_named(action, rule, word
     page = overview("east", trustedDomains=[{"name": "west.local", "root": ""}])
     east = cluster("east", replicas=(replica("east", overview=page),), policies=(policy,))
     findings = problems(lines(check_policies, east))
-    assert [(each.field, words in each.text) for each in findings] == [("spec.rules[0]", True)] * bool(words)
+    assert [(each.field, words in each.message) for each in findings] == [("spec.rules[0]", True)] * bool(
+        words
+    )

@@ -106,7 +106,7 @@ def test_checks_leave_out_a_tenants_copy_of_anything_that_they_find_by_label_or_
     checked = without_tenants(replace(honest, objects=both), frozenset({"istio-system"}))
     assert checked.objects == honest.objects
     warnings = facts.problems(control_planes.stale(checked, facts.mesh(checked)))
-    assert [(each.level, each.field) for each in warnings] == [(Level.WARNING, "metadata.namespace")] * 2
+    assert [(each.severity, each.field) for each in warnings] == [(Level.WARNING, "metadata.namespace")] * 2
 
 
 def test_a_ztunnel_in_an_unknown_namespace_is_reported_with_the_option_that_admits_it():

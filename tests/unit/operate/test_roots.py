@@ -98,7 +98,7 @@ def findings(*rows, **certificates):
     fields = overview("east")["certificates"] | certificates
     shows = replica("east", "west", overview=overview("east", certificates=fields), mesh=list(rows))
     (line,) = check(mesh(cluster("east", "west", replicas=(shows,))))
-    return {each.text: each.level for each in line.findings}
+    return {each.message: each.severity for each in line.findings}
 
 
 def test_the_check_says_nothing_of_a_rotation_while_there_is_one_root():
