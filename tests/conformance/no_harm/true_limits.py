@@ -1,0 +1,70 @@
+"""The harms that peerd does not prevent. docs/reference/guarantees.md gives the reason for each."""
+
+from collections.abc import Callable
+
+from tests.conformance.no_harm.calls import ALLOW, DENY, EGRESS, INGRESS, NO_PORT, NO_TUNNEL, NODE_PORT
+from tests.conformance.no_harm.harms import ENTERS, FAILS, PASSES, Harm
+from tests.conformance.no_harm.setups import FOR_METRICS
+
+TRUE_LIMITS: dict[str, Callable[[Harm], bool]] = {}
+"""By the title of its row, a function that says whether it covers a harm."""
+
+
+def _row(title: str) -> Callable[[Callable[[Harm], bool]], object]:
+    return lambda function: TRUE_LIMITS.setdefault(title, function)
+
+
+@_row("The owner's consent")
+def _consent(harm: Harm) -> bool:
+    if harm.cause in {DENY, ALLOW}:
+        return harm.setup.may_differ
+    if harm.verb == ENTERS or (harm.verb, harm.cause) == (PASSES, INGRESS):
+        return bool({"the gateway", "Pods of peers"} & {*harm.place.admits, *harm.setup.east.admits})
+    return False
+
+
+@_row("The owner's steering")
+def _steering(harm: Harm) -> bool:
+    return harm.verb == FAILS and harm.setup.weights and harm.ending.cluster != "east"
+
+
+@_row("A further ALLOW rule")
+def _further_allow_rule(harm: Harm) -> bool:
+    """Both clusters have ALLOW policies for that Pod, and the peer's admit somebody."""
+    if harm.cause != ALLOW or harm.ending.cluster == "east":
+        return False
+    versions = "", harm.place.pods[harm.ending.pod].version
+    ours, theirs = (
+        {rule.callers for rule in place.rules if rule.action == "ALLOW" and rule.version in versions}
+        for place in (harm.setup.east, harm.place)
+    )
+    return bool(ours and theirs - {"nobody"} and ours != theirs)
+
+
+@_row("A new port for metrics")
+def _port_for_metrics(harm: Harm) -> bool:
+    """The clusters that serve it have fewer than half of all ready Pods."""
+    places = harm.setup.clusters.values()
+    room = sum(place.ready for place in places if place.serving(harm.call.port))
+    is_crowded = 2 * room < sum(place.ready for place in places)
+    return harm.cause == NO_PORT and harm.call.port in FOR_METRICS and is_crowded and harm.setup.is_addon
+
+
+@_row("Another team's route")
+def _route_of_another_team(harm: Harm) -> bool:
+    return (
+        harm.cause in {NO_TUNNEL, NODE_PORT} and harm.call.caller == "edge" and "shop" not in harm.setup.route
+    )
+
+
+@_row("An egress policy that does not name the Service")
+def _wide_egress_policy(harm: Harm) -> bool:
+    """It selects single Pods, and allows their own namespace or the whole cluster."""
+    return (harm.verb, harm.cause) == (FAILS, EGRESS) and any(
+        each.caller == harm.call.caller and each.to in {"the cluster", each.caller}
+        for each in harm.setup.egress
+    )
+
+
+def limit_of(harm: Harm) -> str:
+    return next((title for title, covers in TRUE_LIMITS.items() if covers(harm)), "")
