@@ -83,6 +83,7 @@ def _kept_home(setup: Setup, call: Call, new: Counter[Ending], tally: Counter[st
     usual = {name: place for name, place in setup.peers.items() if _is_ordinary(setup, place, call)}
     if (
         setup.weights
+        or (setup.global_name and not setup.is_addon)  # its label asks for near Pods, by both names
         or not pods
         or any(to.fault and to.pod is None and to.cluster == EAST.name for to in new)
     ):

@@ -14,7 +14,7 @@ def _row(title: str) -> Callable[[Callable[[Harm], bool]], object]:
     return lambda function: TRUE_LIMITS.setdefault(title, function)
 
 
-@_row("The owner's consent")
+@_row("Your consent")
 def _consent(harm: Harm) -> bool:
     if harm.cause in {DENY, ALLOW}:
         return harm.setup.may_differ
@@ -23,12 +23,12 @@ def _consent(harm: Harm) -> bool:
     return False
 
 
-@_row("The owner's steering")
+@_row("Your steering")
 def _steering(harm: Harm) -> bool:
     return harm.verb == FAILS and harm.setup.weights and harm.ending.cluster != "east"
 
 
-@_row("A further ALLOW rule")
+@_row("Other ALLOW rules")
 def _further_allow_rule(harm: Harm) -> bool:
     """Both clusters have ALLOW policies for that Pod, and the peer's admit somebody."""
     if harm.cause != ALLOW or harm.ending.cluster == "east":

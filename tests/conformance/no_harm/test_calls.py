@@ -1,0 +1,83 @@
+"""The label opens no call and breaks none, apart from the manual's true limits. Equal clusters share calls.
+
+`python -m tests.conformance.no_harm --setups 20000` judges more set-ups, and shrinks what it finds.
+"""
+
+import re
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from tests.conformance.no_harm import clusters as rig
+from tests.conformance.no_harm.calls import DENY, EGRESS, INGRESS, NO_TUNNEL
+from tests.conformance.no_harm.harms import FAILS, PASSES, STAYS_HOME, harms_of
+from tests.conformance.no_harm.search import faults_of, shrunk
+from tests.conformance.no_harm.setups import Egress, Place, Pod, Rule, Setup
+from tests.conformance.no_harm.true_limits import TRUE_LIMITS, limit_of
+
+PAGE = Path(__file__).parents[3] / "docs/reference/guarantees.md"
+PLAIN, NO_LAB = Place(), Place(rules=(Rule("DENY", "lab"),))
+SHOP, WEB = Rule("ALLOW", "shop"), Rule("ALLOW", "web")
+
+
+@pytest.fixture(scope="module")
+def clusters():
+    return rig.Clusters()
+
+
+def pair(east=PLAIN, west=PLAIN, **options):
+    return Setup("addon", {"east": east, "west": west}, **options)
+
+
+WITHIN_LIMITS = {
+    "Your consent": pair(NO_LAB, may_differ=True),
+    "Your steering": pair(Place(("80", "81")), weights=True),
+    "Other ALLOW rules": pair(Place(rules=(SHOP,)), Place(rules=(SHOP, WEB))),
+    "A new port for metrics": pair(Place(("80", "9102")), Place(pods=(Pod(),) * 3)),
+    "Another team's route": pair(ingress="chart", route="VirtualService lab"),
+    "An egress policy that does not name the Service": pair(egress=(Egress("web", "the cluster"),)),
+}
+
+
+def test_the_manual_lists_exactly_the_true_limits():
+    section = PAGE.read_text().partition("## The label opens nothing")[2].partition("\n## ")[0]
+    assert re.findall(r"^\| \*\*(.+?)\*\*", section, re.MULTILINE) == [*TRUE_LIMITS] == [*WITHIN_LIMITS]
+
+
+@pytest.mark.parametrize("title", WITHIN_LIMITS)
+def test_each_true_limit_is_still_needed(clusters, title):
+    assert {limit_of(harm) for harm in harms_of(WITHIN_LIMITS[title], clusters, Counter())} == {title}
+
+
+@pytest.mark.parametrize(
+    ("hidden", "setup", "harm"),
+    [
+        ("AuthorizationPolicy", pair(NO_LAB), (PASSES, DENY)),
+        ("AuthorizationPolicy", pair(west=NO_LAB), (FAILS, DENY)),
+        ("NetworkPolicy", pair(*[Place(admits=("shop and istio-system",))] * 2), (PASSES, INGRESS)),
+        ("NetworkPolicy", pair(egress=(Egress("web", "these Pods"),)), (FAILS, EGRESS)),
+        ("HTTPRoute", pair(ingress="chart", route="HTTPRoute shop"), (FAILS, NO_TUNNEL)),
+    ],
+)
+def test_the_judge_finds_the_harm_of_a_peerd_that_overlooks_a_kind(
+    monkeypatch, clusters, hidden, setup, harm
+):
+    apply = rig.Peerd.apply
+    clusters.after(pair())
+    monkeypatch.setattr(
+        rig.Peerd,
+        "apply",
+        lambda peerd, changes: apply(peerd, [to for to in changes if getattr(to, "kind", "") != hidden]),
+    )
+    found = faults_of(setup, clusters, Counter())
+    clusters.after(pair())
+    assert [(each.verb, each.cause) for each in found] == [harm]
+
+
+def test_the_judge_finds_a_peerd_that_keeps_calls_home_and_shrinks_the_setup(monkeypatch, clusters):
+    monkeypatch.setattr(rig, "exports_for", lambda _receiver, _sender: {})
+    setup = pair(Place(rules=(SHOP,)), replace(PLAIN, rules=(WEB, SHOP), spelling=1))
+    (harm,) = faults_of(setup, clusters, Counter())
+    assert (harm.verb, shrunk(harm, clusters).setup) == (STAYS_HOME, pair())
