@@ -102,7 +102,8 @@ def _has_envoys(view: PeerView) -> bool:
 
 
 def _if_ready(_uid: str, workload: Workload) -> Iterable[str]:
-    return [entry.service for entry in workload.services] if workload.status is WorkloadStatus.HEALTHY else ()
+    is_ready = workload.status is WorkloadStatus.HEALTHY
+    return [entry.service for entry in workload.services if entry.ports] if is_ready else ()
 
 
 def _uid_by_service(workload: Workload) -> dict[str, str]:

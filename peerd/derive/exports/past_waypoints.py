@@ -350,4 +350,4 @@ def _if_behind_waypoint(key: tuple[str, str], imported: Import) -> Iterable[str]
 
 def _names_of(_uid: str, workload: Workload) -> Iterable[str]:
     is_ready = workload.status is WorkloadStatus.HEALTHY and workload.capacity != 0
-    return [each.service for each in workload.services] if is_ready else ()
+    return [each.service for each in workload.services if each.ports] if is_ready else ()

@@ -31,7 +31,8 @@ class NodePorts:
         If no node remains, return those that are most likely to work. The conditions may be wrong: all nodes
         turn NotReady when they lose the API server, but still carry connections.
         """
-        nodes = list(ctx.find(self._nodes, ONLY))
+        families = service.spec.ip_families or ("IPv4", "IPv6")  # kube-proxy opens node ports only on these
+        nodes = [node for node in ctx.find(self._nodes, ONLY) if any(node.addresses(families))]
         preferences = [
             {node.name for node in nodes if node.ready},
             {node.name for node in nodes if not node.is_leaving},
@@ -51,5 +52,5 @@ class NodePorts:
             ]
         for names in preferences:
             nodes = [node for node in nodes if node.name in names] or nodes
-        addresses = dict(sorted((node.address, node.internal) for node in nodes))
+        addresses = dict(sorted(node.addresses(families) for node in nodes))
         return {each: addresses[each] for each in select_addresses(list(addresses), TOLD_NODES.value)}

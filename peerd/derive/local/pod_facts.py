@@ -2,7 +2,8 @@
 
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Container
+from itertools import chain
 
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
@@ -55,21 +56,36 @@ def node_locality(node: Node) -> Locality | None:
 
 
 class NodeEntrance(Record, frozen=True):
-    """A node, and the address of its node ports. The node's heartbeats do not change this record."""
+    """A node, and the addresses of its node ports. The node's heartbeats do not change this record."""
 
     name: str
-    address: str
+    external: tuple[str, ...]
+    internal: tuple[str, ...]
     ready: bool
     is_leaving: bool = False
     is_excluded: bool = False  # from load balancers
-    internal: str = ""  # its second address, if `address` is an external one
     is_cordoned: bool = False
+
+    def addresses(self, families: Container[str]) -> tuple[str, str]:
+        """Return the address for a Service with these IP *families*, and a second one to fall back on.
+
+        An external address is preferred. The second is an internal one, or else one of the other family.
+        Either is empty if there is none.
+        """
+        usable = [to for to in (*self.external, *self.internal) if _family(to) in families]
+        first = next(iter(usable), "")
+        internal = (to for to in self.internal if first in self.external and to != first and to in usable)
+        return first, next(chain(internal, (to for to in usable if _family(to) != _family(first))), "")
+
+
+def _family(address: str) -> str:
+    return "IPv6" if ":" in address else "IPv4"
 
 
 def node_entrance(node: Node) -> NodeEntrance | None:
-    """Return the address at which peers can reach a node's ports, or None if it has no such ports.
+    """Return the addresses at which peers can reach a node's ports, or None if it has no such ports.
 
-    An external address is preferred. A node without conditions, as in a file, counts as ready.
+    A node without conditions, as in a file, counts as ready.
     """
     marks, taints = node.metadata.labels, {taint.key for taint in node.spec.taints}
     if not _VIRTUAL_LABELS.isdisjoint(marks.items()) or not _VIRTUAL_KEYS.isdisjoint((*marks, *taints)):
@@ -81,13 +97,13 @@ def node_entrance(node: Node) -> NodeEntrance | None:
         and not node.metadata.deletion_timestamp
     )
     is_leaving = not _LEAVING.isdisjoint(taints) or conditions.get(_PREEMPTED) == "True"
-    first = {each.type: each.address for each in reversed(node.status.addresses) if each.address}
-    internal = first.get("InternalIP", "")
-    if not (address := first.get("ExternalIP", internal)):
-        return None
-    is_excluded, second = _NO_LOAD_BALANCERS in marks, "" if internal == address else internal
+    external, internal = (
+        tuple(each.address for each in node.status.addresses if each.address and each.type == kind)
+        for kind in ("ExternalIP", "InternalIP")
+    )
+    is_excluded = _NO_LOAD_BALANCERS in marks
     return NodeEntrance(
-        node.metadata.name, address, ready, is_leaving, is_excluded, second, node.spec.unschedulable
+        node.metadata.name, external, internal, ready, is_leaving, is_excluded, node.spec.unschedulable
     )
 
 

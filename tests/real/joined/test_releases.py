@@ -17,7 +17,7 @@ from tests.real.joined.waypoints import applied_in, waypoints
 from tests.real.load import LIMITED, POD_RATE, by_pod, summary, way
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, ROUTED, ordinary
-from tests.support.rigs.documented import BLOCK, ROOT, rule_with
+from tests.support.rigs.documented import BLOCK, ROOT
 
 RATE = 1.5 * POD_RATE
 WAYS = [way(protocol, ordinary(LIMITED)) for protocol in load.PORTS]
@@ -242,7 +242,4 @@ def test_with_the_guides_recipe_a_server_that_exits_at_once_loses_no_request(bot
     with applied_in(both, load.service(LIMITED, EVERYWHERE | BEHIND_WAYPOINT)), west.applied(tree):
         west.settle(tree)
         with warm_caller(east, west) as caller:
-            assert any(roll("with only the sleep") for _ in range(3))
-            with applied_in(both, rule_with("maxConnectionDuration", LIMITED, NAMESPACE)):
-                time.sleep(8)  # the waypoint replaces its connections
-                assert not any(roll("with the DestinationRule") for _ in range(2))
+            assert not any(roll("with only the sleep") for _ in range(3))

@@ -207,8 +207,7 @@ def http_failover(kind):
 
 def rule_with(field, service, namespace):
     """Return the guides' DestinationRule for a Service, with the `trafficPolicy` that shows this *field*."""
-    shown = (*blocks("docs/apps/http-failover.md"), *blocks("docs/apps/releases.md"))
-    (tree,) = (yaml.safe_load(text) for _, text in shown if field in text)
+    (tree,) = (yaml.safe_load(text) for _, text in blocks("docs/apps/http-failover.md") if field in text)
     rule = yaml.safe_load(
         http_failover("DestinationRule").replace("reviews", service).replace("shop", namespace)
     )

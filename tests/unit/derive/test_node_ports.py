@@ -139,3 +139,32 @@ def test_a_node_with_two_addresses_announces_its_internal_one_apart():
     info = derive(text(*gateway("Cluster"), node(1), both)).info
     assert [each.value for each in info.addresses] == ["10.9.0.1", "203.0.113.2"]
     assert [(each.value, each.port) for each in info.internal_addresses] == [("10.9.0.2", 31008)]
+
+
+V4, V6, PUBLIC_V4, PUBLIC_V6 = "10.9.0.1", "fd00::1", "203.0.113.1", "2001:db8::1"
+
+
+@pytest.mark.parametrize(
+    ("families", "listed_addresses", "announced"),
+    [
+        (["IPv4"], [V6, V4], [V4]),
+        (["IPv6"], [V4, V6], [V6]),
+        (["IPv4"], [PUBLIC_V6, V6, V4], [V4]),
+        (["IPv4"], [PUBLIC_V6, PUBLIC_V4, V6, V4], [PUBLIC_V4, V4]),
+        (["IPv4", "IPv6"], [V6, V4], [V6, V4]),
+        (["IPv6", "IPv4"], [V4, V6], [V4, V6]),
+        (["IPv4"], [V6], []),
+    ],
+)
+def test_a_node_is_announced_only_in_the_families_of_the_gateways_service(
+    families, listed_addresses, announced
+):
+    *others, service = gateway("Cluster")
+    service["spec"]["ipFamilies"] = families
+    dual = node(1)
+    dual["status"]["addresses"] = [
+        {"type": "ExternalIP" if each in {PUBLIC_V4, PUBLIC_V6} else "InternalIP", "address": each}
+        for each in listed_addresses
+    ]
+    info = derive(text(*others, service, dual)).info
+    assert [each.value for each in (*info.addresses, *info.internal_addresses)] == announced

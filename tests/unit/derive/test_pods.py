@@ -171,10 +171,10 @@ def test_a_pod_has_the_locality_of_its_node(labels, locality):
     [
         ({"InternalIP": "172.18.0.2", "ExternalIP": "203.0.113.2"}, "203.0.113.2"),
         ({"Hostname": "n", "InternalIP": "172.18.0.2"}, "172.18.0.2"),
-        ({}, None),
+        ({}, ""),
     ],
 )
 def test_other_clusters_prefer_the_external_address_of_a_node(addresses, expected):
     listed = [{"type": kind, "address": address} for kind, address in addresses.items()]
     node = put("Node", {"metadata": {"name": "n"}, "status": {"addresses": listed}}).object
-    assert getattr(node_entrance(node), "address", None) == expected
+    assert node_entrance(node).addresses(["IPv4"])[0] == expected
