@@ -1,11 +1,13 @@
 """Who loses access by an upgrade, and which ways in `unlink` leaves open."""
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
 from peerd.model.audience import KnownCluster
 from peerd.model.keys import IMPORTERS, LINKED_FROM, NETWORK, SIDECAR_PORT
+from peerd.operate.install.callers import check_callers
 from peerd.operate.links import Link, Side
 from peerd.operate.lost_access import lost_access
 from peerd.operate.overview import Certificate, Certificates, GatewayPart
@@ -79,6 +81,19 @@ async def test_the_callers_without_a_link_back_are_found_by_their_links_and_thei
     found = await lost_access([called, Cluster("east", ["west"]), Cluster("north", ["west"])])
     assert {each.caller: each.side is not None for each in found} == losing
     assert all(each.called is called.side and each.warning.code == "UpgradeRefusesCluster" for each in found)
+
+
+@pytest.mark.parametrize(
+    ("listed", "problems", "warnings"), [(None, 1, 0), ("none", 0, 1), (f"north={key_of('north')}", 0, 0)]
+)
+def test_install_stops_until_the_operator_has_decided_about_a_caller(monkeypatch, listed, problems, warnings):
+    west = Cluster("west", ["east"], connected=["north"], annotations=listed and {LINKED_FROM.name: listed})
+    monkeypatch.setattr("peerd.operate.install.callers.open_clusters", lambda *_: nullcontext([west]))
+    found = SimpleNamespace(problems=[], warnings=[], wanted=SimpleNamespace(namespace="istio-system"))
+    check_callers(found, SimpleNamespace(context="west", kubeconfig=None, items=lambda *_: ["peerd"]))
+    assert (len(found.problems), len(found.warnings)) == (problems, warnings)
+    assert all("link --from ITS_CONTEXT --to west" in text for text in found.problems + found.warnings)
+    assert all(f"{LINKED_FROM}=none" in text for text in found.problems)
 
 
 SIDECARS = GatewayPart(sidecar_port=15443)
