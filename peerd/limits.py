@@ -692,6 +692,16 @@ GATEWAY_WITHDRAWN = Limit("gateway_withdrawn", 2_000, "names",
 HOP_LINKS = Limit("hop_links", 250, "links",
     "The calls of newer links take no local hop. The east-west Gateway reports that.",
     "Each replica of the gateway has the configuration of all these links, and keeps connections to them.")
+UNKNOWN_CA_S = Limit("unknown_ca_seconds", 8, "s",
+    "The gateway refuses the waiting calls, and further ones at once, until a peer proves the CA.",
+    "The first calls of an unknown CA wait while peerd asks its peers. Callers wait 10 s for a connection. No"
+    " metric counts this limit.")
+UNKNOWN_CAS = Limit("unknown_cas", 6, "CAs/min",
+    "The gateway refuses the calls of a further unknown CA without asking the peers.",
+    "Each question makes all peers ask their CAs for a certificate.")
+HELD_CALLS = Limit("held_calls", 500, "tunnels",
+    "The gateway refuses further calls of unknown CAs at once.",
+    "Counts the calls that wait for one replica of peerd to learn whose CA they have.")
 GATEWAY_ISSUERS = Limit("gateway_issuers", 20_000, "certificates",
     "A thread of the gateway forgets which CAs signed its callers' certificates, and checks them again.",
     "The issuer of a certificate is verified once, not for each tunnel. No metric counts this limit.")

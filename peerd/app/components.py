@@ -171,6 +171,8 @@ class Components:
             else None,
         )
         self.linked = self._renewals.linked
+        self.gateways.unknown_cas.ask_peers = self._renewals.ask_peers
+        self._renewals.announce = self.federation.announce_unknown_ca
         self._rollouts = RolloutTimer(
             parts.clock,
             self.world.inputs.services.values,

@@ -141,6 +141,9 @@ class Federation:
         self._automatic = config.links_itself
         self._introduction: Member | None = None
         self._writing: asyncio.Task[None] | None = None
+        self._unknown_cas: dict[ObjectKey, str] = {}
+        self.unknown_ca_met: Callable[[str], None] = lambda _ca: None
+        """Gets a CA that a peer's gateway has just met, and does not know."""
 
     # -- life --------------------------------------------------------------------------------------------
 
@@ -311,6 +314,7 @@ class Federation:
                 version=__version__,
                 capabilities=(*capabilities, *info.capabilities, SUCCESSION_CAPABILITY),
                 trust=None if self.info is None else self.info.trust,
+                unknown_ca="" if self.info is None else self.info.unknown_ca,
             )
         for name, remote in commit.peers:
             if remote is None:
@@ -426,7 +430,13 @@ class Federation:
         for change in changes:
             if isinstance(change, PeerChange):
                 self.table.changes += 1
-                self._locations.put(change.peer, change.view.info if change.view is not None else None)
+                info = None if change.view is None else change.view.info
+                self._locations.put(change.peer, info)
+                before = self._unknown_cas.pop(change.peer, None)
+                if info is not None:
+                    self._unknown_cas[change.peer] = info.unknown_ca
+                    if info.unknown_ca and before not in {None, info.unknown_ca}:
+                        self.unknown_ca_met(info.unknown_ca)
 
     # -- automatic links ---------------------------------------------------------------------------------
 
@@ -450,9 +460,15 @@ class Federation:
         return len(self._exported)
 
     def announce_trust(self, trust: Trust) -> None:
+        self._announce(trust=trust)
+
+    def announce_unknown_ca(self, ca: str) -> None:
+        self._announce(unknown_ca=ca)
+
+    def _announce(self, **fields: object) -> None:
         """Before the first commit, this does nothing."""
-        if self.info is not None and self.info.trust != trust:
-            self.info = msgspec.structs.replace(self.info, trust=trust)
+        if self.info is not None and (info := msgspec.structs.replace(self.info, **fields)) != self.info:
+            self.info = info
             if self._connections is not None:
                 self._connections.service.commit_info(self.info)
 

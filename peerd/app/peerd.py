@@ -14,8 +14,10 @@ from peerd.app.parts import Parts
 from peerd.app.port_override import PortOverrideCheck
 from peerd.app.snapshot import take_snapshot
 from peerd.app.views import Views, debug_type
+from peerd.gateway import unknown_cas
 from peerd.identity.authentication import loopback
 from peerd.identity.debug_access import DebugAccess
+from peerd.identity.external_ca import ExternalIdentity
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
 from peerd.model.resource import (
@@ -242,6 +244,9 @@ class Peerd(Components):
         self.pipeline.start_pacing()
         log.info("ready", addresses=len(self.store.collection(ADDRESS)))
         self._run(self.identity.proof.run(self.identity.own))
+        if isinstance(proof := self.identity.proof, ExternalIdentity):
+            self.federation.unknown_ca_met = proof.hint
+            self._run(proof.follow_hints(self.identity.own))
         self._run(self._trust.run())
         if self._snapshots is not None:
             self._run(self._snapshots.run())
@@ -287,7 +292,9 @@ class Peerd(Components):
         # Do not accept roots of other trust domains: their gateways belong to other clusters (D37).
         tls = await self.identity.proof.tls(self.identity.own)
         handlers = self.ads.handlers_for(self.gateways.authenticate)
-        handlers = self._trust.streams(tls).guard({DELTA_METHOD: handlers[DELTA_METHOD]})
+        handlers = self._trust.streams(tls).guard(
+            {DELTA_METHOD: handlers[DELTA_METHOD], unknown_cas.METHOD: self.gateways.unknown_cas.answer}
+        )
         server = self.parts.network.listen_peers(self.config.gateway_addr, handlers, tls)
         bound = await self._listen("--gateway-addr", self.config.gateway_addr, server)
         log.info("serving_gateways", identity=str(self.identity.own()), gateway_addr=bound)

@@ -9,6 +9,7 @@ from peerd.app.pin_events import PinEvents
 from peerd.app.pipeline import Pipeline
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import CONFIG_MAP, ISSUERS_CONFIG_MAP, SECRET, SUCCESSION_SECRET
+from peerd.model.audience import KnownCluster
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import RemotePeer
@@ -18,11 +19,13 @@ from peerd.peering.renewals.exchange import Exchange
 from peerd.peering.renewals.linked_clusters import LinkedClusters
 from peerd.peering.renewals.own_proof import OwnProof
 from peerd.peering.renewals.pins import Pins
+from peerd.peering.renewals.records import Followed
 from peerd.peering.renewals.stores import InObject, OnDisk, Store
 from peerd.state.keyed_log import Table
 from peerd.transport.tls import TlsSource
 
 _INTERVAL = 1.0  # seconds
+_UNKNOWN_CA = KnownCluster("unknown CA", "")  # a record, because a peer may be connected to another replica
 
 
 class Renewals:
@@ -55,6 +58,15 @@ class Renewals:
         self._own = OwnProof(config.cluster_id, lineage, own, parts.clock, lifetime)
         self.pins = Pins(config, peers, parts.clock, pipeline.submit)
         self.linked = LinkedClusters(config, self.pins, parts.clock, pipeline.submit)
+        self.pins.keep(_UNKNOWN_CA)
+        self.announce: Callable[[str], None] = lambda _ca: None
+        """Tells our peers of the last unknown CA."""
+
+    def ask_peers(self, issuer: str) -> None:
+        """Let all replicas tell their peers of a CA that our gateway does not know."""
+        last = self.pins.record(_UNKNOWN_CA) or Followed("")
+        self.pins.put(_UNKNOWN_CA, Followed(issuer, made=last.made + 1))
+        self.announce(issuer)
 
     def restore(self) -> None:
         """Load the moved pins from the state directory.
@@ -88,6 +100,7 @@ class Renewals:
             if sent != before:
                 reconnect()
             await self.pins.refresh()
+            self.announce(self.pins.accepted(_UNKNOWN_CA)[0])
             if self._events is not None:
                 self._events.send()
             problems.replace("renewals", tuple(self._problems()))

@@ -89,11 +89,12 @@ end
 local function certificates(pem)
   local found = {}
   for body in pem:gmatch("BEGIN CERTIFICATE%-+([^-]+)") do
-    local signed, _, signature = unpack(elements(from_base64(body)))
+    local signed, algorithm, signature = unpack(elements(from_base64(body)))
     local fields = elements(signed)
     local serial = fields[1]:byte() == VERSION_TAG and 2 or 1
     found[#found + 1] = {
       signed = signed,
+      algorithm = elements(algorithm)[1],
       signature = signature:sub(content(signature, 1) + 1), -- the first byte counts unused bits
       issuer = fields[serial + 2],
       subject = fields[serial + 4],
@@ -130,6 +131,40 @@ local function signer(handle, leaf, candidates)
   end
 end
 
+-- Scripts cannot check signatures with RSA-PSS or Ed25519. But TLS has found the signer among these CAs, by name.
+local RSA_PSS, ED25519 = "\6\9\42\134\72\134\247\13\1\1\10", "\6\3\43\101\112"
+local LIKE_ASCII = { [0x0C] = true, [0x13] = true, [0x14] = true, [0x16] = true } -- UTF8, Printable, T61, IA5
+
+-- TLS ignores a name's case, spaces and encoding. So this text is equal for all names that TLS takes for equal.
+-- It is nil for a name with another encoding, which may be equal to any.
+local function plain_name(name)
+  local texts = {}
+  for _, part in ipairs(elements(name)) do
+    for _, attribute in ipairs(elements(part)) do
+      local value = elements(attribute)[2]
+      if not LIKE_ASCII[value:byte()] then return end
+      texts[#texts + 1] = value:sub((content(value, 1))):gsub("[^0-9A-Za-z]", ""):lower()
+    end
+  end
+  table.sort(texts)
+  return table.concat(texts, ",")
+end
+
+-- If CAs with different keys may have the issuer's name, one of them could be a decoy, and none counts.
+local function only_ca_with_name(leaf, ...)
+  local wanted, key = plain_name(leaf.issuer), nil
+  for _, candidates in ipairs({ ... }) do
+    for _, ca in ipairs(candidates) do
+      local name = plain_name(ca.subject)
+      if ca.signed ~= leaf.signed and (not wanted or not name or name == wanted) then
+        if key and key ~= ca.key then return end
+        key = ca.key
+      end
+    end
+  end
+  return key and sha256(key)
+end
+
 local issuers, remembered = {}, 0 -- by the digest of the caller's certificate
 local function issuer_of(handle)
   local tls = handle:streamInfo():downstreamSslConnection()
@@ -138,7 +173,11 @@ local function issuer_of(handle)
     if remembered >= REMEMBERED then issuers, remembered = {}, 0 end
     local leaf = certificates(unquoted(tls:urlEncodedPemEncodedPeerCertificate()))[1]
     local attached = certificates(unquoted(tls:urlEncodedPemEncodedPeerCertificateChain()))
-    issuers[digest] = signer(handle, leaf, attached) or signer(handle, leaf, roots()) or "unknown"
+    if leaf.algorithm == RSA_PSS or leaf.algorithm == ED25519 then
+      issuers[digest] = only_ca_with_name(leaf, attached, roots()) or "unknown"
+    else
+      issuers[digest] = signer(handle, leaf, attached) or signer(handle, leaf, roots()) or "unknown"
+    end
     remembered = remembered + 1
   end
   return issuers[digest]

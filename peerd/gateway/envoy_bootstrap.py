@@ -10,6 +10,7 @@ from typing import Any
 from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_listeners import PEERS_CLUSTER
 from peerd.gateway.envoy_overload import overload_manager
+from peerd.gateway.envoy_routes import XDS_CLUSTER
 from peerd.gateway.envoy_tls import IDENTITY_FILE, IDENTITY_SECRET, ROOTS_FILE, ROOTS_SECRET
 from peerd.gateway.open_tunnels import RULES
 from peerd.limits import GATEWAY_BUFFER_BYTES, GATEWAY_CONNECTIONS, GATEWAY_RESETS
@@ -75,7 +76,7 @@ def bootstrap(settings: GatewaySettings) -> str:
                 "api_type": "DELTA_GRPC",
                 "transport_api_version": "V3",
                 "set_node_on_first_message_only": True,
-                "grpc_services": [{"envoy_grpc": {"cluster_name": "peerd-xds"}}],
+                "grpc_services": [{"envoy_grpc": {"cluster_name": XDS_CLUSTER}}],
             },
             "cds_config": _ADS,
             "lds_config": _ADS,
@@ -132,7 +133,7 @@ def _xds_cluster(settings: GatewaySettings) -> dict[str, Any]:
     }
     keepalive = {"interval": "30s", "timeout": "10s"}
     return {
-        **_cluster("peerd-xds", "STRICT_DNS", "5s", _address(settings.xds)),
+        **_cluster(XDS_CLUSTER, "STRICT_DNS", "5s", _address(settings.xds)),
         "transport_socket": {"name": "envoy.transport_sockets.tls", "typed_config": tls},
         "typed_extension_protocol_options": {
             "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {

@@ -12,14 +12,16 @@ from google.protobuf.struct_pb2 import Struct
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway import unknown_cas
 from peerd.gateway.envoy_groups import GROUP_HEADER, chosen_group
 from peerd.gateway.envoy_packing import packed, resource
-from peerd.limits import GATEWAY_ISSUERS
+from peerd.limits import GATEWAY_ISSUERS, UNKNOWN_CA_S
 from peerd.model.audience import Audience
 from peerd.model.gateway_config import CHOSEN_CLUSTERS, FOR_ENVOYS, PAST_WAYPOINT, TRUST_FILE
 from peerd.model.resource import ROUTE, Resource
 
 ROUTE_NAME = "hbone"
+XDS_CLUSTER = "peerd-xds"
 
 AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
 """Matches `host:port`, where the host has several lower-case labels, no trailing dot, and is not an IP."""
@@ -142,10 +144,19 @@ def add_script(route: pb.Route, source: pb.InlineString) -> None:
 
 
 def issuer_script() -> pb.InlineString:
-    return script("caller_issuer", "admit_caller")
+    return script(
+        "caller_issuer",
+        "admit_caller",
+        XDS_CLUSTER=XDS_CLUSTER,
+        ASK_METHOD=unknown_cas.METHOD,
+        ASK_MILLISECONDS=1000 * (UNKNOWN_CA_S.value + 1),
+        ISSUER_HEADER=unknown_cas.ISSUER_HEADER,
+        AUTHORITY_HEADER=unknown_cas.AUTHORITY_HEADER,
+        ADMITTED=unknown_cas.ADMITTED,
+    )
 
 
-def script(*files: str, **more: str) -> pb.InlineString:
+def script(*files: str, **more: str | int) -> pb.InlineString:
     """Join Lua files of this package, and define their constants. *more* has further ones, in ASCII."""
     constants = {
         "CALLER_HEADER": CALLER_HEADER,

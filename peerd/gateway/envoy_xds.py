@@ -8,6 +8,7 @@ from peerd.gateway.endpoint_views import GatewayPlaces, GatewayViews
 from peerd.gateway.new_pods import NewPods
 from peerd.gateway.open_tunnels import WaypointRuleParts, WithdrawnNames, encode_rules
 from peerd.gateway.revocations import Revocations
+from peerd.gateway.unknown_cas import UnknownCas
 from peerd.identity.authentication import Authenticate, by_certificate, chain
 from peerd.model.audience import Audience
 from peerd.model.gateway_config import (
@@ -119,6 +120,7 @@ class Gateways:
         self.places = GatewayPlaces()
         self._views = GatewayViews(self.places)
         self.authenticate: Authenticate = chain(by_certificate(CallerKind.GATEWAY, self._identities))
+        self.unknown_cas = UnknownCas(self.authenticate, self._audiences.get)
 
     @property
     def types(self) -> tuple[str, ...]:
@@ -136,6 +138,7 @@ class Gateways:
         admitted = self._linked if self._importers is None else self._importers
         if callers_changed:
             self._refused = self.revocations.serials
+            self.unknown_cas.set_admitted(admitted)
             route = envoy_routes.encode_route(self._refused, admitted, self._audiences)
             yield ResourceChange(ROUTE, route.name, route)
         for _, egress in commit.gateway_egress:

@@ -27,14 +27,16 @@ from peerd.model.identity import SpiffeId
 from peerd.model.printable import moment
 from peerd.model.problems.identity import ExternalCaProblem
 from peerd.model.problems.renewal import RenewalProblem
-from peerd.model.retry import Backoff
-from peerd.transport.tls import TlsMaterial, TlsSource
+from peerd.model.retry import Backoff, TokenBucket
+from peerd.transport.tls import TlsMaterial, TlsSource, public_key_sha256
 
 log = structlog.get_logger("peerd.ca")
 
 _ROOTS_SECONDS = 10.0  # the time between two reads of the mounted root certificates
 # Only a new certificate shows that the CA has a new key. Another CA than istiod may store or bill each one.
 _ASK_ISTIOD_SECONDS, _ASK_OTHER_SECONDS = 10.0, 900.0
+# When a peer meets an unknown CA, we ask several times, because the replicas of our CA change one by one.
+_HINT_REQUESTS, _HINTS_AT_ONCE = 4, 5
 
 
 class ExternalIdentity:
@@ -72,6 +74,7 @@ class ExternalIdentity:
         self._received: tuple[x509.Certificate, ...] = ()
         self._mounted_since: set[x509.Certificate] = set()  # at any time since `_identity` came
         self._there = asyncio.Event()
+        self._hinted, self._hinted_ca = asyncio.Event(), ""
         self.problem = ""
 
     @property
@@ -97,6 +100,29 @@ class ExternalIdentity:
                 self.problem, wait = "", _ROOTS_SECONDS
                 self._backoff.reset()
             await asyncio.sleep(wait)
+
+    def hint(self, ca: str) -> None:
+        """Note that a peer's gateway has met this CA, which may be our new one."""
+        if ca != self._hinted_ca:
+            self._hinted_ca = ca
+            self._hinted.set()
+
+    async def follow_hints(self, own: Callable[[], SpiffeId]) -> None:
+        """Look for a renewed CA after each hint. Over time, peers can at most double our requests."""
+        await self._there.wait()
+        hints = TokenBucket(1 / _HINT_REQUESTS, _HINTS_AT_ONCE, 0.0)  # its time is in pauses
+        pauses, last = 0.0, self._clock.monotonic()
+        while await self._hinted.wait():
+            self._hinted.clear()
+            before, last = last, self._clock.monotonic()
+            pauses += (last - before) / self._pause()
+            if hints.wait(pauses):
+                continue
+            hints.take(pauses)
+            for _ in range(_HINT_REQUESTS):
+                if self._hinted_ca not in map(public_key_sha256, self.chain()[:1]):
+                    await self._follow_ca(own())
+                    await asyncio.sleep(0.5)
 
     def _is_due(self, wanted: SpiffeId) -> bool:
         if self._identity is None or wanted != self._own or self._clock.time() >= self._identity.renew_at:

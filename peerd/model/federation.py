@@ -375,6 +375,7 @@ class PeerInfo(Record, frozen=True):
     trust: Trust | None = None  # None: the cluster does not announce its roots
     links: int = 0  # about how many it has; these clusters divide the probes of its gateway among them
     internal_addresses: tuple[DataPlaneAddress, ...] = ()  # of the nodes whose external ones are `addresses`
+    unknown_ca: str = ""  # the last CA that called its gateway unexpectedly; it may be a peer's new one
 
 
 class Member(Record, frozen=True):

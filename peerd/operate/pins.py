@@ -10,7 +10,7 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.links import Link, Side
 from peerd.operate.plan.steps import Step, patch
 from peerd.operate.trees import NAMESPACE, Tree, label
-from peerd.peering.renewals.records import Followed, Records, read_records, write_records
+from peerd.peering.renewals.records import Followed, Records, first_record, read_records, write_records
 from peerd.peering.renewals.stores import KEY
 
 
@@ -57,7 +57,7 @@ async def plan_record(side: Side, pin: KnownCluster) -> list[Step]:
     if found is None:
         return [Step(f"{where}: you may not read it. If this pin has moved to another CA, it stays there")]
     records = _records(found)
-    record = records.get(pin)
+    record = records.get(pin) or first_record(records, pin)
     if record is None or record.accepted(0) == (pin.issuer,):
         return []
     records[pin] = record.pinned_again(pin.issuer)

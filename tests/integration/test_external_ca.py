@@ -6,16 +6,21 @@ import time
 import pytest
 import yaml
 
-from peerd.identity import ca_create, local_tokens
+from peerd.identity import ca_create, ca_rotate, local_tokens
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.certificate_client import Applicant, CertificateError, ask_over_grpc, request
 from peerd.identity.own_certificate import server_certificate
+from peerd.limits import UNKNOWN_CA_S
 from peerd.model.identity import SpiffeId
+from peerd.model.keys import ISSUER
 from peerd.peering.core.session import PeerState
+from peerd.transport.tls import public_key_sha256
 from tests.support.builders import cas, manifests
-from tests.support.builders.identities import START, new_root
+from tests.support.builders.identities import START, material, new_root
 from tests.support.builders.kube_objects import SYSTEM
+from tests.support.fakes import hand_made
 from tests.support.reported import Reported
+from tests.support.rigs.gateways import GatewayCluster
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import PATIENCE, until
@@ -36,7 +41,7 @@ async def mesh(tmp_path, new_peerd):
     """Return the CA of east, east and west. None of them runs yet."""
     root, certs = new_root(), tmp_path / "certs"
     ca_create.write_new(certs, ca_create.root_files(root))
-    for name in ("east", "west"):
+    for name in ("east", "west", "north"):
         ca_create.write_new(certs / name, cas.cluster_files(root, name, START))
     now = time.time()
     served = server_certificate(load_bundle(certs / "east", now), (f"istiod.{SYSTEM}.svc",), now)
@@ -77,6 +82,46 @@ async def test_peerd_waits_for_its_ca_and_outlives_it(mesh):
     west.link("east", east.peer_port)
     await west.until_peer("east", lambda peer: peer.status.state is PeerState.LIVE)
     assert not [file for file in east.state.rglob("*") if file.is_file() and b"KEY" in file.read_bytes()]
+
+
+@pytest.mark.parametrize("is_pinned", [True, False])
+async def test_a_new_key_of_the_ca_costs_no_call_and_a_stranger_gains_nothing(
+    mesh, new_peerd, tmp_path, monkeypatch, is_pinned
+):
+    """By itself, east's peerd would notice the new key after 15 minutes. West has a real gateway."""
+    (ca, east, _), certs = mesh, tmp_path / "certs"
+
+    def bundle(name):
+        return load_bundle(certs / name, time.time())
+
+    async def call(signer):
+        shown = material(signer, "spiffe://cluster.local/ns/web/sa/front")
+        return await hand_made.connect(gateway.hbone, shown, "pay.shop.mesh.internal:80")
+
+    west, old = new_peerd("west", GatewayCluster, certs), bundle("east")
+    west.own_gateway(1)
+    await west.deploy("pay", 10)
+    link = yaml.safe_load(manifests.remote_gateway("east", ["127.0.0.1"], east.peer_port))
+    if is_pinned:
+        link["metadata"].setdefault("annotations", {})[ISSUER.name] = public_key_sha256(old.certificate)
+    west.write("link", yaml.safe_dump(link))
+    east.link("west", west.peer_port)
+    await asyncio.gather(ca.start(), east.start(), west.start())
+    gateway = await west.replica(1)
+    await east.until_peer("west", lambda peer: peer.status.state is PeerState.LIVE)
+    await west.until_peer("east", lambda peer: peer.status.state is PeerState.LIVE)
+    assert await call(old) == 200
+
+    await ca.stop()
+    ca_rotate.new_issuer(certs / "east", ca_create.load_root(certs), time.time(), days=30, use_rsa=False)
+    await ca.start()
+    new = bundle("east")
+    assert await asyncio.gather(*(call(each) for each in (old, *[new] * 20))) == [200] * 21
+
+    monkeypatch.setattr("peerd.gateway.unknown_cas.UNKNOWN_CA_S", UNKNOWN_CA_S._replace(value=1))
+    assert await call(bundle("north")) == 503
+    west.delete("link")
+    await until(lambda: call(new), lambda status: status == 503)
 
 
 @pytest.mark.provokes("WrongCaAsked")

@@ -5,7 +5,10 @@ import contextlib
 import time
 
 import pytest
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding
+from cryptography.x509.name import _ASN1Type
 
 from peerd.gateway.revocations import revoked
 from peerd.identity import pem, x509_builder
@@ -131,6 +134,53 @@ async def test_every_kind_of_ca_can_be_chosen_and_revoked(tmp_path, monkeypatch)
             assert await statuses(gateway, each, CHOSEN) == [200], each.certificate.subject
         assert await statuses(gateway, OWN_ROOT, CHOSEN, attached=[]) == [200]
         assert await statuses(gateway, EAST, CHOSEN) == [403]
+
+
+def unusual_authority(kind, subject, issuer):
+    key = ed25519.Ed25519PrivateKey.generate() if kind == "Ed25519" else pem.new_key(use_rsa=True)
+    builder = unsigned(subject, issuer.certificate.subject, key)
+    return Issuer(signed(builder.add_extension(x509.BasicConstraints(True, None), True), issuer), key)
+
+
+def unsigned(subject, issuer_name, key):
+    now = time.time()
+    number = x509.random_serial_number()
+    builder = x509.CertificateBuilder().subject_name(subject).issuer_name(issuer_name).serial_number(number)
+    return (
+        builder.public_key(key.public_key()).not_valid_before(utc(now - 60)).not_valid_after(utc(now + 3600))
+    )
+
+
+def signed(builder, issuer):
+    """An RSA key signs with PSS."""
+    if isinstance(issuer.key, ed25519.Ed25519PrivateKey):
+        return builder.sign(issuer.key, None)
+    pss = padding.PSS(padding.MGF1(hashes.SHA256()), padding.PSS.DIGEST_LENGTH)
+    is_ec = isinstance(issuer.key, ec.EllipticCurvePrivateKey)
+    return builder.sign(issuer.key, hashes.SHA256(), rsa_padding=None if is_ec else pss)
+
+
+@pytest.mark.parametrize("kind", ["RSA-PSS", "Ed25519"])
+async def test_a_ca_whose_signature_no_script_can_check_is_known_if_no_other_has_its_name(tmp_path, kind):
+    def name(text, encoding=None):
+        return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, text, encoding)])
+
+    async def status(signer, *attached, issuer_name=None):
+        key, uri = pem.new_key(), x509_builder.uri_san("spiffe://east.example/ns/shop/sa/client")
+        builder = unsigned(x509.Name([]), issuer_name or signer.certificate.subject, key)
+        builder = builder.add_extension(x509.KeyUsage(True, *[False] * 8), True)
+        leaf = signed(builder.add_extension(x509.SubjectAlternativeName([uri]), True), signer)
+        chain = pem.write_certificates(leaf, *(each.certificate for each in attached))
+        shown = TlsMaterial(chain, pem.write_key(key), gateway.ca.roots_pem)
+        return await hand_made.connect(gateway.hbone, shown, OPEN)
+
+    linked, other = (unusual_authority(kind, name(text), ROOT) for text in ("south ca", "other ca"))
+    async with running(tmp_path, Audience(), importers=audience(linked)) as gateway:
+        assert await status(linked, linked) == await status(linked, linked, ROOT, other) == 200
+        assert await status(other, other) == await status(other, linked, other) == 503
+        for alike in (name("south ca"), name(" South  CA"), name("south ca", _ASN1Type.BMPString)):
+            twin = unusual_authority(kind, alike, NORTH)
+            assert await status(twin, twin, NORTH, linked, issuer_name=name("south ca")) == 503, alike
 
 
 @pytest.mark.parametrize(("importers", "east"), [(audience(EAST), 200), (Audience(), 503)])

@@ -146,13 +146,53 @@ async def test_a_new_ca_without_a_proof_counts_once_it_answers_at_the_address(me
     await mesh.admits("east", "new east")
 
 
-async def test_a_link_learns_the_former_ca_of_a_peer_that_has_just_renewed(mesh):
+@pytest.fixture
+async def renewed(mesh):
+    """East has just got a new CA, and links to west."""
     await mesh.start(mesh.east)
     await mesh.east.stop()
     mesh.renew("east")
-    mesh.link(mesh.west, mesh.east)
-    await mesh.start(mesh.east, mesh.west)
+    mesh.link(mesh.east, mesh.west)
+    return mesh
+
+
+@pytest.mark.parametrize("kind", ["pinned", "unpinned"])
+async def test_a_new_link_learns_the_former_ca_of_a_peer_that_has_just_renewed(renewed, kind):
+    renewed.link(renewed.west, renewed.east, kind)
+    await renewed.start(renewed.west, renewed.east)
+    await renewed.admits("east", "new east")
+
+
+@pytest.mark.parametrize("first", ["a link", "linked-from"])
+async def test_the_first_pin_of_a_connected_peer_keeps_its_former_ca(renewed, first):
+    mesh, west, east = renewed, renewed.west, renewed.east
+    if first == "a link":
+        mesh.link(west, east)
+    await mesh.start(west, east)
+    await imports(east)
+    if first == "a link":
+        await mesh.admits("east", "new east")
+        mesh.link(west, east, "pinned")
+        await west.until_peer("east", lambda row: row.remote.pin)
+    else:
+        mesh.annotate(LINKED_FROM, f"east={mesh.key('east')}")
     await mesh.admits("east", "new east")
+    await east.stop()
+    assert await mesh.restart_west() == {"west", "east", "new east"}
+
+
+async def test_a_pin_that_replaces_another_ends_the_former_ca_at_once(mesh):
+    west, east = mesh.west, mesh.east
+    mesh.link(west, east, "pinned")
+    mesh.link(east, west)
+    await mesh.start(west, east)
+    await east.stop()
+    mesh.renew("east")
+    mesh.link(west, east, "pinned")
+    await mesh.admits("new east")
+    await mesh.start(east)
+    await imports(east)
+    assert mesh.at_gateway() == {"west", "new east"}
 
 
 async def test_the_first_start_after_an_upgrade_takes_the_ca_of_the_stored_imports(mesh):

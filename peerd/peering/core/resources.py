@@ -21,6 +21,7 @@ from peerd.limits import (
     VIEW_NEIGHBOURS,
     hit,
 )
+from peerd.model import forms
 from peerd.model.address import AppProtocol, IPFamilies, Locality
 from peerd.model.federation import (
     RENEWAL_PARTS,
@@ -308,6 +309,7 @@ def peer_info_payload(info: PeerInfo) -> bytes:
         links=info.links,
         trust=None if info.trust is None else _encode_trust(info.trust),
         internal_addresses=_encode_addresses(info.internal_addresses),
+        unknown_ca=info.unknown_ca,
     )
     return message.SerializeToString(deterministic=True)
 
@@ -336,6 +338,7 @@ def decode_peer_info(payload: bytes) -> PeerInfo:
         links=message.links,
         trust=_decode_trust(message.trust) if message.HasField("trust") else None,
         internal_addresses=_decode_addresses(message.internal_addresses),
+        unknown_ca=message.unknown_ca if forms.fits(forms.SHA256, message.unknown_ca) else "",
     )
 
 

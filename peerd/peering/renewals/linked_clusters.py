@@ -13,14 +13,15 @@ What peerd has learned is stored with the pins, so it outlasts a restart and fol
 """
 
 from bisect import bisect_left, insort
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from typing import TypeVar
 
 import structlog
 from msgspec.structs import replace
 
-from peerd.identity.succession import Proof
+from peerd.identity.succession import Proof, ProofError
 from peerd.limits import REMEMBERED_CALLERS, hit
 from peerd.model.audience import Audience, KnownCluster
 from peerd.model.changes import Change, LinkedChange, ObjectChange
@@ -31,18 +32,18 @@ from peerd.model.identity import SpiffeId
 from peerd.model.keys import IMPORTERS, LINKED_FROM
 from peerd.peering.core.linking import allow_list
 from peerd.peering.renewals.pins import Check, Pins
-from peerd.peering.renewals.records import Followed
+from peerd.peering.renewals.records import CALLER, Followed
 
 log = structlog.get_logger(__name__)
 
 # The keys of learned records must differ from all pins, which have a cluster id and a CA.
 _CLOSED = KnownCluster("", "")  # this record exists from the moment when the cluster is no longer open
-_CALLER = "caller "  # before the id of a remembered caller
 _NAMELESS = "Gateway/"  # before the key of a link that does not name its cluster
 
 _ANY_ID = ""
 _FIRST_ANSWER_SECONDS = 120.0  # a cluster stays open this long for a link whose CA it does not know yet
 _REDIAL_SECONDS = 1.0
+_RECENT_PROOFS = 32  # a new caller's proof comes just before its first stream, and lists its former CAs
 
 Key = TypeVar("Key")
 
@@ -73,6 +74,7 @@ class LinkedClusters:
         self._counts: Counter[KnownCluster] = Counter()
         self._sorted: list[KnownCluster] = []
         self._told: Audience | None = None
+        self._proofs: deque[tuple[Proof, SpiffeId, Check]] = deque(maxlen=_RECENT_PROOFS)
         self.redial: Callable[[str], None] = lambda _cluster: None
         """Makes the links to a cluster that have no pin dial again."""
         pins.changed = self._records_changed
@@ -137,6 +139,16 @@ class LinkedClusters:
 
     def follow(self, proof: Proof, sender: SpiffeId, check: Check) -> None:
         """Let the learned CAs follow a renewal. Raises ProofError."""
+        self._proofs.append((proof, sender, check))
+        self._follow(proof, sender, check)
+
+    def _follow_recent(self, issuer: str) -> None:
+        for proof, sender, check in self._proofs:
+            if proof.current == issuer:
+                with suppress(ProofError):  # the exchange reports such a proof at the next dial
+                    self._follow(proof, sender, check)
+
+    def _follow(self, proof: Proof, sender: SpiffeId, check: Check) -> None:
         # A peer that dials us knows only its id, by which `Pins` cannot find the pin of a nameless link.
         nameless = (each.pin for each in self._links.values() if not each.cluster and each.pin)
         for key in sorted((*self._unpinned, *self._callers, *nameless)):
@@ -151,6 +163,7 @@ class LinkedClusters:
             return True
         if self._is_open and (link := self._link_without_ca(peer.cluster, network)):
             self._pins.put(_record_of(link), Followed(peer.issuer))
+            self._follow_recent(peer.issuer)
             return True
         if self._allowed is None:
             is_welcome = self._is_open and not self._links
@@ -205,7 +218,7 @@ class LinkedClusters:
             if self._pins.record(key) is not None:
                 if key == _CLOSED:
                     self._close()
-                elif key.cluster.startswith(_CALLER):
+                elif key.cluster.startswith(CALLER):
                     self._callers.add(key)
                     self._pins.keep(key)
             self._count(key)
@@ -264,9 +277,10 @@ class LinkedClusters:
             hit(REMEMBERED_CALLERS)
             return
         log.info("caller_remembered", cluster=peer.cluster, issuer=peer.issuer)
-        key = KnownCluster(_CALLER + peer.cluster, peer.issuer)
+        key = KnownCluster(CALLER + peer.cluster, peer.issuer)
         self._pins.put(key, Followed(peer.issuer))
         self._records_changed((key,))  # `put` is silent if an old record was still waiting for its deletion
+        self._follow_recent(peer.issuer)
 
     def _is_replaced(self, caller: KnownCluster) -> bool:
         """Return whether a link or the operator's word decides about a remembered caller now."""
@@ -298,7 +312,7 @@ def _record_of(remote: RemotePeer) -> KnownCluster:
 
 
 def _id_of(key: KnownCluster) -> str:
-    return _ANY_ID if key.cluster.startswith(_NAMELESS) else key.cluster.removeprefix(_CALLER)
+    return _ANY_ID if key.cluster.startswith(_NAMELESS) else key.cluster.removeprefix(CALLER)
 
 
 def _add(counts: Counter[Key], key: Key, step: int) -> int:

@@ -6,7 +6,8 @@ A copy of a cluster has all the keys of the original, so no proof tells them apa
 """
 
 import math
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence, Set
+from contextlib import suppress
 
 import structlog
 
@@ -23,7 +24,14 @@ from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.linking import allow_list
 from peerd.peering.core.validation import expected_identity
-from peerd.peering.renewals.records import Followed, Records, merge_records, read_records, write_records
+from peerd.peering.renewals.records import (
+    Followed,
+    Records,
+    first_record,
+    merge_records,
+    read_records,
+    write_records,
+)
 from peerd.peering.renewals.stores import KEY, RETRY_SECONDS, NotStoredError, Store
 
 log = structlog.get_logger(__name__)
@@ -72,18 +80,34 @@ class Pins:
             if change.kind == "Namespace" and change.key.name == self._namespace:
                 meta = None if found is None else found.metadata
                 listed = IMPORTERS.read(meta)
+                before = self._importers
                 self._importers = (*(() if listed is None else listed.pins), *(LINKED_FROM.read(meta) or ()))
                 self._settled_until = 0.0
+                self._begin({*self._importers} - {*before}, {*before} - {*self._importers})
             elif change.kind == "ConfigMap" and change.key == ObjectKey(self._namespace, ISSUERS_CONFIG_MAP):
                 self.take(found.data.get(KEY, "").encode() if isinstance(found, ConfigMap) else b"")
 
     def configure(self, links: Iterable[tuple[str, RemotePeer | None]]) -> None:
+        removed, added = set(), set()
         for name, remote in links:
             self._settled_until = 0.0
-            if remote is None or remote.pin is None:
-                self._links.pop(name, None)
-            else:
+            if name in self._links:
+                removed.add(self._links.pop(name)[0])
+            if remote is not None and remote.pin is not None:
                 self._links[name] = remote.pin, expected_identity(remote)
+                added.add(remote.pin)
+        self._begin(added - removed, removed - added)
+
+    def _begin(self, added: Set[KnownCluster], removed: Set[KnownCluster]) -> None:
+        """Let a cluster's first pin keep its former CAs. A pin that replaces another ends them."""
+        if new := sorted(pin for pin in added if pin not in self._known):
+            learned = {key: each for key, each in self._known.items() if each.unconfirmed}
+            replaced = {pin.cluster for pin in removed}
+            for pin in new:
+                if pin.cluster in replaced:
+                    self.put(pin, Followed(pin.issuer, resets=1))
+                elif record := first_record(learned, pin):
+                    self.put(pin, record)
 
     def take(self, stored: bytes) -> None:
         self._stored = read_records(stored)
@@ -136,14 +160,18 @@ class Pins:
     ) -> None:
         """Like `follow` for a peer that has dialled us, but for one record whose CA is in *proof*."""
         self._move(key, proof, {sender}, check, is_confirmed=False, has_link=has_link)
-        known, now = self._known.get(key), self._clock.time()
+
+    def _add_former(
+        self, pin: KnownCluster, proof: Proof, control_planes: Collection[SpiffeId], check: Check
+    ) -> None:
+        """Accept the CAs from before a renewal that came shortly before the pin, or before we learned it."""
+        known, now = self._known.get(pin) or Followed(pin.issuer), self._clock.time()
         lasting = [ca for ca, term in proof.terms.items() if term.until > now]
-        if not key.issuer and known is not None and known.current == proof.current and lasting:
-            # The CA may have been renewed shortly before we learned it, and no operator has ruled that out.
-            former = proof.former_since(lasting[0], {sender})
-            check(former)
-            if (after := known.with_unconfirmed(former)) != known:
-                self.put(key, after)
+        if not known.resets and not {*known.accepted(now)}.issuperset(lasting):
+            with suppress(ProofError):  # a former CA is often revoked soon
+                former = proof.former_since(lasting[0], control_planes)
+                check(former)
+                self.put(pin, known.with_unconfirmed(former))
 
     def _move(
         self,
@@ -156,6 +184,8 @@ class Pins:
         has_link: bool,
     ) -> None:
         known, now = self._known.get(pin) or Followed(pin.issuer), self._clock.time()
+        if proof.current == known.current:
+            self._add_former(pin, proof, control_planes, check)
         if proof.current == known.current or proof.body.made <= known.made:
             return
         # Only the current CA can name a successor, so a former one is useless to a thief.

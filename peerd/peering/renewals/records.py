@@ -9,6 +9,7 @@ from peerd.limits import SUCCESSION_TERMS
 from peerd.model.audience import KnownCluster
 from peerd.model.record import Record
 
+CALLER = "caller "  # before the id of a remembered caller, in the key of its record
 UNCONFIRMED_SECONDS = 25 * 3600  # a peer dials again within a day, when its certificate ends
 _EXTENSION_SECONDS = 600  # so that not every dial causes a write
 
@@ -71,6 +72,15 @@ Records = dict[KnownCluster, Followed]
 
 def _latest(ends: Mapping[str, int]) -> dict[str, int]:
     return {ca: ends[ca] for ca in sorted(ends, key=lambda ca: (ends[ca], ca))[-SUCCESSION_TERMS.value :]}
+
+
+def first_record(records: Records, pin: KnownCluster) -> Followed | None:
+    """Return the CAs that a new pin takes over: those that its cluster had proved while it had no pin."""
+    record = Followed(pin.issuer)
+    for key, learned in records.items():
+        if learned.current == pin.issuer and (not key.issuer or key.cluster == CALLER + pin.cluster):
+            record = record.with_unconfirmed(learned.unconfirmed)
+    return record if record.unconfirmed else None
 
 
 def merge_records(first: Records, second: Records) -> Records:

@@ -18,10 +18,10 @@ from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
 from peerd.sources.istiod import explicit_flags
 from peerd.transport.base import StatusCode, StreamClosed
-from peerd.transport.tls import client_context
+from peerd.transport.tls import client_context, public_key_sha256
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.reported import Reported
-from tests.support.waiting import cancel
+from tests.support.waiting import cancel, until
 
 OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 
@@ -300,6 +300,26 @@ async def test_an_istiod_that_passes_requests_on_to_another_ca_is_asked_rarely(
         identity.clock.monotonic = lambda second=second: second
         await identity.look()
     assert len(istiod.callers) == requests
+
+
+async def test_a_peers_hint_finds_a_renewed_ca_but_cannot_make_peerd_ask_without_end(
+    config, istiod, tmp_path, monkeypatch
+):
+    pause = asyncio.sleep
+    monkeypatch.setattr("peerd.identity.external_ca.asyncio.sleep", lambda _seconds: pause(0))
+    client = ExternalIdentity(config, lambda: config.external_ca, Clock(), random.Random(1), istiod.ask)
+    client._use(await client._request(OWN), OWN)
+    task = asyncio.ensure_future(client.follow_hints(lambda: OWN))
+    istiod.bundle = Istiod(tmp_path / "next", istiod.issuer).bundle
+    client.hint(public_key_sha256(istiod.bundle.certificate))
+    await until(lambda: client.chain()[0] == istiod.bundle.certificate)
+    assert len(istiod.callers) == 2
+    for number in range(20):
+        client.hint(str(number))
+        await pause(0.03)
+    await until(lambda: not client._hinted.is_set())
+    await cancel(task)
+    assert 2 < len(istiod.callers) <= 1 + 5 * 4
 
 
 async def test_a_new_revision_of_istiod_is_asked_at_once(identity, istiod):
