@@ -22,6 +22,7 @@ from peerd.model.record import Record
 
 # A release changes these labels. With them, its first new Pod could get all calls, or its new Pods none.
 _PASSING = re.compile(r"hash|version|revision|chart|generation|pod-name|pod-index")
+_State = tuple[PodShape, bool]  # equal Pods, and whether they are ready
 
 
 class PodSelector(Record, frozen=True):
@@ -36,19 +37,16 @@ class PodSelectors:
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._kinds, self._scoped = given.kinds, given.global_services.scoped
-        self._is_addon = given.settings.mode.has_istiod
+        self._is_addon, self._endpoints = given.settings.mode.has_istiod, given.endpoints
         named = engine.filter("global names with a named target port", (self._scoped,), self._may_lack_ports)
         uneven = engine.derive("global names with Pods that lack a port", named, self._if_pods_lack_ports)
-        namespaces = engine.distinct(
+        pods = engine.while_any(uneven, given.inputs.pods)
+        states = engine.distinct("shapes of Pods, ready or not", (pods,), _shape_and_readiness)
+        self._namespaces = engine.distinct(
             "namespaces with uneven Pods", (uneven,), lambda to: [to.info.object.namespace]
         )
-        pods = engine.while_any(namespaces, given.inputs.pods)
-        self._shapes = engine.index(
-            "shapes of Pods by namespace",
-            engine.distinct("shapes of Pods, ready or not", (pods,), _shape_and_readiness),
-            lambda _key, state: [state[0].namespace],
-            wanted=namespaces,
-        )
+        members = engine.derive_many("services of these shapes", states, self._by_service)
+        self._shapes = engine.index("shapes of Pods by service", members, lambda key, _state: key[:1])
         self.table = engine.derive("selectors of entries with uneven Pods", uneven, self._selector)
         self.diagnostics = engine.derive_many("entries that select such Pods", self.table, self._check)
 
@@ -62,14 +60,18 @@ class PodSelectors:
         kinds, ports = ctx.find(self._kinds.kinds, scoped.info.key), len(scoped.info.service.ports)
         return scoped if any(len(kind.entry.ports) < ports for kind in kinds) else None
 
+    def _by_service(self, ctx: Context, _key: _State, state: _State) -> dict[tuple[str, _State], _State]:
+        if ctx.get(self._namespaces, state[0].namespace) is None:
+            return {}
+        return {(entry.service, state): state for entry in ctx.ask(self._endpoints.pod, state[0]).services}
+
     def _selector(self, ctx: Context, _key: str, scoped: ScopedService) -> PodSelector:
         info = scoped.info
-        states = ctx.find(self._shapes, info.object.namespace)
+        states = ctx.find(self._shapes, info.key)
         first = self._kinds.ready.main_port(ctx, info.key)
         ports = {
             shape: frozenset(port.service_port for port in pod_ports(info, shape.port_numbers()).ports)
             for shape, _ in states
-            if labels.contains(dict(shape.labels), info.selector)
         }
         selector = info.selector
         main = {state for state in states if first in ports.get(state[0], ())}
@@ -96,7 +98,7 @@ class PodSelectors:
         )
 
 
-def _shape_and_readiness(pod: PodFacts) -> list[tuple[PodShape, bool]]:
+def _shape_and_readiness(pod: PodFacts) -> list[_State]:
     return [] if pod.terminating else [(pod.shape, pod.healthy)]
 
 

@@ -34,8 +34,9 @@ class MainPorts:
         self.uneven = engine.filter(
             "received services with uneven Pods", (self._received,), lambda to: bool(to.port_sets)
         )
-        links = engine.derive("keys of links", given.inputs.views, lambda _ctx, key, _view: key)
-        self._links = engine.index("all keys of links", links, lambda _key, _link: ("",))
+        received = engine.while_any(self.uneven, self._received)
+        links = engine.derive("links of received services", received, lambda _ctx, key, _service: key[0])
+        self._links = engine.index("these links by service", links, lambda key, _link: key[1:])
         self._oldest = engine.memo("orders of the oldest services", self._of_oldest)
 
     def own_order(self, ctx: Context, service: str) -> PortOrder:
@@ -52,7 +53,7 @@ class MainPorts:
         return next((port for port in (*order, *order_of_peer(service.ports)) if port in served), 0)
 
     def _of_oldest(self, ctx: Context, service: str) -> tuple[int, ...]:
-        found = ((link, ctx.get(self._received, (link, service))) for link in ctx.find(self._links, ""))
+        found = ((link, ctx.get(self._received, (link, service))) for link in ctx.find(self._links, service))
         by_age = {
             (oldest_first(to.created), cluster): to.ports
             for link, to in found
