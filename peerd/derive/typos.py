@@ -5,7 +5,9 @@ from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice
 
-from peerd.derive.problems import name_of
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.pod_facts import PodFacts
+from peerd.derive.problems import keyed, name_of
 from peerd.limits import KEY_PROBLEMS, hit
 from peerd.model import keys
 from peerd.model.balancers import is_for_balancer
@@ -47,6 +49,53 @@ def find_typos(kind: str, obj: KubeObject, system_namespace: str) -> tuple[Diagn
         if mistake := key.closing_mistake(meta):
             problems[mistake.field] = KeyProblem.UnreadableRestriction(where, *mistake)
     return (*problems.values(), *_misplaced_sharing(where, obj), *_not_copied(where, obj))
+
+
+def without_copies(
+    engine: Engine,
+    problems: Collection[str, tuple[Diagnostic, ...]],
+    services: Collection[str, Service],
+    pods: Collection[str, PodFacts],
+) -> Collection[str, Diagnostic]:
+    """Return the *problems* of objects, except for keys that are only copies of those of a Service.
+
+    Operators and charts write the same keys on all their objects, and the user cannot remove the copies.
+    """
+    misplaced = engine.distinct(
+        "misplaced keys", (problems,), lambda found: {_place(to) for to in found if _is_misplaced(to)}
+    )
+    originals = engine.index("Services with these keys", services, _places_in_service, wanted=misplaced)
+
+    def is_copy(ctx: Context, key: str, problem: Diagnostic) -> bool:
+        """Return whether a Service with the key selects the object, or is named like it."""
+        found, (kind, _, name) = ctx.find(originals, _place(problem)), problem.object.split("/")
+        if any(to.key.name.startswith(name) or name.startswith(to.key.name) for to in found):
+            return True
+        if kind != "Pod" or not found:
+            return False
+        pod = ctx.get(pods, key)  # its labels are unknown before it starts, and when it has finished
+        selectors = (to.spec.selector.items() for to in found if to.spec.selector)
+        return pod is None or any(each <= dict(pod.shape.labels).items() for each in selectors)
+
+    def report(ctx: Context, key: str, found: tuple[Diagnostic, ...]) -> dict[str, Diagnostic]:
+        return keyed(to for to in found if not (_is_misplaced(to) and is_copy(ctx, key, to)))
+
+    return engine.derive_many("early diagnostics", problems, report)
+
+
+def _is_misplaced(problem: Diagnostic) -> bool:
+    return problem.code == KeyProblem.KeyOnWrongKind.code and problem.object.count("/") == 2
+
+
+def _place(problem: Diagnostic) -> tuple[str, str]:
+    return problem.object.split("/")[1], problem.field
+
+
+def _places_in_service(_key: str, service: Service) -> list[tuple[str, str]]:
+    """Return the namespace and the field of each key that has an effect on *service*."""
+    meta = service.metadata
+    found = (KEYS[name] for name in {*meta.labels, *meta.annotations} if name in KEYS)
+    return [(meta.namespace, key.field) for key in found if "Service" in key.kinds and key.text(meta)]
 
 
 def _not_copied(where: str, obj: KubeObject) -> Iterator[Diagnostic]:

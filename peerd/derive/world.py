@@ -73,7 +73,7 @@ from peerd.derive.objects.istiod_limits import MisreadPolicies, SidecarCallers
 from peerd.derive.objects.unserved import Unserved
 from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
-from peerd.derive.problems import fault, keyed
+from peerd.derive.problems import fault
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
@@ -97,6 +97,7 @@ from peerd.derive.subsets.clusters import clusters_of_subsets
 from peerd.derive.subsets.envoy_shares import EnvoyShares
 from peerd.derive.subsets.gateway_routes import SubsetGatewayRoutes
 from peerd.derive.subsets.status import SubsetStatuses
+from peerd.derive.typos import without_copies
 from peerd.derive.workloads.endpoints import Endpoints
 from peerd.derive.workloads.ownership import Ownership
 from peerd.derive.workloads.pods import Pods
@@ -173,7 +174,7 @@ class World:
             engine, pods=inputs.pods, node_ips=inputs.node_ips, services=services.table
         )
         rights = AddressRights(settings, inputs.namespaces, self.own_addresses)
-        early = engine.derive_many("early diagnostics", inputs.problems, lambda _c, _k, each: keyed(each))
+        early = without_copies(engine, inputs.problems, inputs.services, inputs.pods)
         self._report(mesh.diagnostics, waypoints.diagnostics, *self._segments.diagnostics, early)
         return Given(settings, inputs, mesh, waypoints, services, self.own_addresses, rights)
 

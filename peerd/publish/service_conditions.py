@@ -166,7 +166,7 @@ def condition_of(diagnostic: Diagnostic) -> str:
     """Return the type of the condition that shows a problem of a Service."""
     if ReachProblem.has(diagnostic):
         return REACHABLE
-    if ConflictProblem.has(diagnostic):
+    if ConflictProblem.has(diagnostic) and diagnostic.severity is Level.ERROR:
         return CONFLICT
     return TAKEOVER if diagnostic.field == keys.TAKEOVER.field else PROBLEM
 
@@ -343,7 +343,7 @@ def _routed_reason(name: FederatedName) -> str:
 
 
 def _conflict(every: Iterable[Diagnostic]) -> Condition:
-    diagnostics = sorted(filter(ConflictProblem.has, every))
+    diagnostics = sorted(each for each in every if condition_of(each) == CONFLICT)
     if not diagnostics:
         return false(CONFLICT, "NoConflicts", "the service is the same in all clusters")
     reason = _CONFLICT_REASONS.get(diagnostics[0].field, "Conflict")

@@ -7,7 +7,10 @@ import pytest
 from peerd.limits import KEY_PROBLEMS
 from peerd.model.key import KEYS, BareMetadata
 from peerd.model.keys import IMPORT_NAMESPACES, ISSUER
+from peerd.model.mode import RunMode
+from tests.support.builders import kube_objects
 from tests.support.reported import Reported
+from tests.support.rigs.clusters import Cluster, put, service
 from tests.support.rigs.derived import derive
 from tests.support.rigs.documented import ROOT
 
@@ -105,3 +108,29 @@ def test_the_table_has_every_key_that_the_source_spells():
     source = "".join(path.read_text("utf-8") for path in (ROOT / "peerd").rglob("*.py"))
     others = set(re.findall(r'"((?:peering\.)?peerd\.io/[a-z][-\w]+)"', source)) - KEYS.keys()
     assert others == {f"{OURS}current", f"{OURS}former", "peerd.io/eastwest-controller"}, "these are no keys"
+
+
+@pytest.mark.parametrize("mode", [RunMode.ADDON, RunMode.STANDALONE])
+@pytest.mark.parametrize(
+    ("copy", "is_copy"),
+    [
+        (kube_objects.pod("model-1", "reviews", "10.0.0.1"), True),
+        (kube_objects.pod("reviews-migrate-1", "migrate", "10.0.0.1"), True),
+        (kube_objects.pod("pending", "reviews", ""), True),
+        ({"kind": "NetworkPolicy", "metadata": {"name": "reviews-public", "namespace": "shop"}}, True),
+        (kube_objects.pod("ratings-1", "ratings", "10.0.0.1"), False),
+        (kube_objects.pod("reviews-1", "reviews", "10.0.0.1", namespace="lab"), False),
+        ({"kind": "NetworkPolicy", "metadata": {"name": "ratings", "namespace": "shop"}}, False),
+    ],
+    ids=lambda each: each if isinstance(each, bool) else each["metadata"]["name"],
+)
+def test_a_copy_of_a_services_key_is_no_mistake_while_the_service_has_it(mode, copy, is_copy):
+    def is_reported():
+        return "KeyOnWrongKind" in {each.code for each in cluster.diagnostics.values()}
+
+    notes = {f"{OURS}failover": "west"}
+    marked = put(copy["kind"], copy | {"metadata": copy["metadata"] | {"annotations": notes}})
+    cluster = Cluster("east", [marked, service("reviews", annotations=notes)], mode=mode)
+    assert is_reported() != is_copy
+    cluster.apply([service("reviews")])
+    assert is_reported()
