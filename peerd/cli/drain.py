@@ -8,7 +8,7 @@ from peerd.cli.terminal import fail, say
 from peerd.operate.cluster_loss import read_loss
 from peerd.operate.clusters import has_context
 from peerd.operate.control_plane import PageError
-from peerd.operate.drain import gateways_of, plan_weight, report_connections
+from peerd.operate.drain import find_side, gateways_of, plan_weight, report_connections
 from peerd.operate.errors import NotDoneError, errors_of
 from peerd.operate.links import read_sides
 from peerd.operate.plan.executor import carry_out_and_tell
@@ -62,6 +62,8 @@ async def drain(
     where = source or cluster
     clusters = await session.open(contexts or ((where,) if has_context(session.kubeconfig, where) else ()))
     sides = await read_sides(clusters, session.attempt)
+    if len(sides) < len(clusters) and find_side(sides, where) is None:
+        return  # it may be the cluster that could not be read, whose error has been printed
     side, gateways = await gateways_of(sides, cluster, source)
     drained = cluster if source else side.name
     for viewer in ([side] if source else sides) if weight or dry_run else ():

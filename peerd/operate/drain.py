@@ -25,6 +25,12 @@ _OF_SIDECARS = re.compile(
 _ENDING_SECONDS = 15  # a quiet tunnel ends at its next ping, and ztunnel sends one every 10 s
 
 
+def find_side(sides: Sequence[Side], cluster: str) -> Side | None:
+    """A context's name may stand for its cluster, unless that cluster knows a peer of this name."""
+    by_context = (each for each in sides if each.cluster.context == cluster and not each.links_to(cluster))
+    return next(chain((each for each in sides if each.name == cluster), by_context), None)
+
+
 async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -> tuple[Side, list[Tree]]:
     """Return the Gateways that lead into *cluster*, and the cluster that holds these Gateways.
 
@@ -32,11 +38,9 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
     east-west gateways of *cluster*. Raises NotDoneError if there are no such Gateways.
     """
     where = source or cluster
-    # A context's name may stand for its cluster, unless that cluster knows a peer of this name.
-    by_context = (each for each in sides if each.cluster.context == where and not each.links_to(where))
-    side = next(chain((each for each in sides if each.name == where), by_context), None)
+    side = find_side(sides, where)
     if side is None:
-        names = ", ".join(f'"{each.name}"' for each in sides) or "no cluster"
+        names = ", ".join(f'"{each.name}"' for each in sides)
         raise NotDoneError(f'the contexts lead to {names}, not to "{where}"; add --context for "{where}"')
     if source:
         links = [link.tree for link in side.links_to(cluster)]
