@@ -20,6 +20,7 @@ FOR_TESTS = "peerd.io/for-tests"
 """The label by which an operator offers a cluster to these tests. It also marks the tests' namespace."""
 
 GATEWAYS = "gateways.gateway.networking.k8s.io"
+_GET = "import sys, urllib.request as r; sys.stdout.buffer.write(r.urlopen(sys.argv[1]).read())"
 _PEERD = "app.kubernetes.io/name=peerd"
 
 
@@ -152,6 +153,11 @@ class Cluster:
         """Return a metric without labels from a Pod of peerd or istiod."""
         path = f"/api/v1/namespaces/{SYSTEM}/pods/{pod['metadata']['name']}:15014/proxy/metrics"
         return float(re.search(rf"^{name} (.+)$", self.kubectl("get", f"--raw={path}"), re.MULTILINE)[1])
+
+    def page(self, path):
+        """Return a page of peerd. Only its own Pod reads it without a token."""
+        deployment, url = f"deployment/{self.peerd()['metadata']['name']}", f"http://127.0.0.1:15014{path}"
+        return self.kubectl("exec", deployment, "--", "python3", "-c", _GET, url, namespace=SYSTEM)
 
     def roll_out(self, workload):
         """Replace all Pods as an upgrade does. Return when the last old Pod is gone."""

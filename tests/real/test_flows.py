@@ -19,13 +19,6 @@ _OURS = {"scenario": "flows"}
 _ANSWER = 20_000  # bytes
 _HEADERS = 300  # bytes, at most
 _CLOSED = 81  # a port on which nothing listens
-_GET = "import sys, urllib.request as r; sys.stdout.buffer.write(r.urlopen(sys.argv[1]).read())"
-
-
-def page(cluster, path):
-    deployment = f"deployment/{cluster.peerd()['metadata']['name']}"
-    url = f"http://127.0.0.1:15014{path}"
-    return cluster.kubectl("exec", deployment, "--", "python3", "-c", _GET, url, namespace=SYSTEM)
 
 
 def service(mesh, cluster):
@@ -46,7 +39,7 @@ def call(mesh, source, destination, number, port=80):
 @pytest.fixture
 def pairs(mesh):
     """Each cluster has one Pod with a global name, and can call the other two."""
-    views = (json.loads(page(cluster, "/debug/mesh"))[1:] for cluster in (mesh.east, mesh.west))
+    views = (json.loads(cluster.page("/debug/mesh"))[1:] for cluster in (mesh.east, mesh.west))
     if {each.id for each in mesh} - {each["cluster"] for view in views for each in view if each["shown"]}:
         pytest.skip("needs the setting share-view: on in all three clusters")
 
@@ -76,7 +69,7 @@ def flows_from_now_on(mesh):
 
     def look():
         waited = time.monotonic() - since
-        traffic = json.loads(page(mesh.east, "/debug/traffic"))
+        traffic = json.loads(mesh.east.page("/debug/traffic"))
         ages = {each["cluster"]: each["ageSeconds"] for each in traffic["clusters"]}
         return all(ages[each.id] is not None and ages[each.id] + 2 < waited for each in mesh) and traffic
 
@@ -97,7 +90,7 @@ def test_each_flow_is_shown_once_and_with_its_size(mesh, pairs):
     command = ["proxy-status", "--all", f"--contexts={mesh.east}", f"--system-namespace={SYSTEM}"]
     table = subprocess.check_output([Path(sys.executable).with_name("peerd"), *command], text=True)
     print(table)
-    text = read_page(page(mesh.east, "/")).find(id="traffic").text
+    text = read_page(mesh.east.page("/")).find(id="traffic").text
     for (source, destination), number in numbers.items():
         ends = source.id, destination.id
         flow, earlier = after[ends], before.get(ends, {"opened": 0, "failed": 0, "answered": 0})

@@ -1,5 +1,7 @@
 """500 global Services appear, and their calls move between peers."""
 
+import json
+import re
 import statistics
 import time
 from collections import Counter, defaultdict
@@ -20,6 +22,7 @@ from tests.real.joined.many import (
 from tests.real.joined.streams import NAMES, in_all_ways, listed, streaming
 from tests.real.joined.team import REMOTE, generated, istiod
 from tests.real.with_istiod.shop import ordinary
+from tests.support.oracles.html_page import read_page
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -111,6 +114,44 @@ def test_no_call_fails_when_all_move_to_another_peer(team, names):
 @pytest.mark.parametrize("has_api", [True, False], ids=["with-api", "api-away"])
 def test_calls_leave_a_peer_that_is_cut_off(team, names, has_api):
     _cut_off_peers(team, names, has_api=has_api)
+
+
+def test_status_and_the_page_show_a_cut_peer_and_its_names_in_time(team, names):
+    """Conditions wait for two minutes with so many Services, so both views must ask peerd."""
+    east, west, north = team.clusters
+    with streaming(_calls_to_all(team, names)) as streams:
+        streams.at_rest()
+    until(lambda: "have moved" not in _headline(east), "the page shows no moved calls", 300, pause=5)
+    expected = len(SERVICES) * len(names)
+
+    def is_in_status():
+        status = json.loads(team.run("peerd status --contexts east -o json 2>/dev/null || true"))
+        (peer,) = (peer for peer in status["clusters"][0]["peers"] if peer["name"] == west.id)
+        moved = (
+            problem["message"] for problem in status["problems"] if problem["code"] == "CallsAvoidCluster"
+        )
+        # A message lists five names, and counts the others.
+        counts = (re.search(rf"and ([\d,]+) more avoid {west.id}\b", message) for message in moved)
+        count = sum(5 + int(match[1].replace(",", "")) for match in counts if match)
+        return peer["health"] == "error" and count >= expected
+
+    def is_on_page():
+        headline = _headline(east)
+        moved = re.search(r"Calls to ([\d,]+) names have moved", headline)
+        return f"{west.id} (" in headline and moved and int(moved[1].replace(",", "")) >= expected
+
+    def seconds_until(is_shown):
+        until(is_shown, is_shown.__name__, 100)
+        return round(time.monotonic() - fault.complete, 1)
+
+    with faults.cut_off(west, faults.VANISH, [east, north]) as fault:
+        seconds = at_once(seconds_until, [is_in_status, is_on_page])
+    print(f"\n`peerd status` and the page showed {west} and {expected} names after {seconds} s")
+    assert max(seconds) <= 15
+
+
+def _headline(cluster):
+    return next(read_page(cluster.page("/")).all("header")).text
 
 
 def _cut_off_peers(team, names, *, has_api):
