@@ -26,7 +26,7 @@ _ENDING_SECONDS = 15  # a quiet tunnel ends at its next ping, and ztunnel sends 
 
 
 def find_side(sides: Sequence[Side], cluster: str) -> Side | None:
-    """A context's name may stand for its cluster, unless that cluster knows a peer of this name."""
+    """Find a cluster by its id, or by its context's name unless it knows a peer of this name."""
     by_context = (each for each in sides if each.cluster.context == cluster and not each.links_to(cluster))
     return next(chain((each for each in sides if each.name == cluster), by_context), None)
 
