@@ -281,6 +281,8 @@ class Federation:
 
     async def close(self) -> None:
         """Write the last changes to the disk."""
+        if self._linked is not None:
+            await self._linked.store()
         await cancel_all(self._writing)
         self._journal.close()
 

@@ -195,8 +195,9 @@ async def test_a_pin_that_replaces_another_ends_the_former_ca_at_once(mesh):
     assert mesh.at_gateway() == {"west", "new east"}
 
 
-async def test_the_first_start_after_an_upgrade_takes_the_ca_of_the_stored_imports(mesh):
-    west, east = mesh.west, mesh.east
+async def test_an_upgrade_keeps_a_silent_peer_and_the_one_way_callers_that_come_in_time(mesh, monkeypatch):
+    """An older release has stored imports, and none of our records."""
+    west, east, north = mesh.west, mesh.east, mesh.north
     east.service("reviews", 1)
     mesh.link(west, east)
     await mesh.start(east, west)
@@ -204,6 +205,23 @@ async def test_the_first_start_after_an_upgrade_takes_the_ca_of_the_stored_impor
     await east.stop()
     await west.stop()
     (west.state / "issuers").unlink(missing_ok=True)
+    mesh.link(north, west)
+    await mesh.start(west, north)
+    await imports(north)
+    assert mesh.at_gateway() == ALL
+    monkeypatch.setattr(west.peerd.linked, "_closes_at", 1.0)
+    await mesh.admits("east", "north")
+    assert await mesh.restart_west() == {"west", "east", "north"}
+    mesh.annotate(LINKED_FROM, "none")
+    await is_refused(north)
+
+
+async def test_a_restart_with_stored_imports_is_no_upgrade(mesh):
+    west = mesh.west
+    mesh.link(west, mesh.east)
+    await mesh.start(mesh.east, west)
+    await west.until_peer("east", lambda row: row.status.state is PeerState.LIVE)
+    await west.stop()
     await mesh.start(west)
     assert mesh.at_gateway() == {"west", "east"}
 

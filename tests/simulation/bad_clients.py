@@ -165,7 +165,7 @@ def _admits_no_stranger(replica):
     if replica.peerd is None:
         return False
     linked = replica.peerd.linked
-    return not linked._admits_all and bool(linked._links or not linked._is_open)
+    return not linked._admits_all and bool((linked._links and not linked._is_upgrade) or not linked._is_open)
 
 
 async def visit(client, replica, random, host):

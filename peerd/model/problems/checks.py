@@ -249,9 +249,9 @@ class CheckProblem(Area):
         remedy="before you upgrade, make the change that the warning names",
     )
     UpgradeRefusesCluster = Warn[str, str, str, str](
-        "the upgrade makes {called} refuse the calls of {caller}, which links to it without a link back",
+        "the upgrade may make {called} refuse the calls of {caller}, which links to it without a link back",
         "to keep its calls, first run `peerd multicluster link --from {source} --to {target}`",
-        means="a cluster runs an older peerd, and this release would refuse a cluster that calls it today",
+        means="a cluster runs an older peerd, and this release may refuse a cluster that calls it today",
     )
     UpgradeNotPreviewed = Warn[str](
         "the upgrade may close Services that are not listed: {cause}",

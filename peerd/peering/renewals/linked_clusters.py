@@ -7,7 +7,8 @@ A cluster is known by its CA. These CAs count:
 - those of the clusters that link to us one way, from the annotation `linked-from`.
 
 A one-way link that was written by hand leaves no trace in the cluster that it calls. So a cluster is *open*
-until it has its first link, and remembers the callers that connect meanwhile.
+until it has its first link, and remembers the callers that connect meanwhile. It is also open for a while
+after the upgrade from a release that admitted everybody.
 
 What peerd has learned is stored with the pins, so it outlasts a restart and follows a renewed CA.
 """
@@ -42,6 +43,7 @@ _NAMELESS = "Gateway/"  # before the key of a link that does not name its cluste
 
 _ANY_ID = ""
 _FIRST_ANSWER_SECONDS = 120.0  # a cluster stays open this long for a link whose CA it does not know yet
+_UPGRADE_SECONDS = 600.0  # callers come to a new replica only when the old ones have stopped
 _REDIAL_SECONDS = 1.0
 _RECENT_PROOFS = 32  # a new caller's proof comes just before its first stream, and lists its former CAs
 
@@ -66,7 +68,7 @@ class LinkedClusters:
         self._callers: set[KnownCluster] = set()
         self._admits_all = False
         self._is_open = True
-        self._is_started = False
+        self._is_started = self._is_upgrade = False
         self._closes_at: float | None = None
         self._redial_at = 0.0
         # A holder is the key of a link or of a record, or None for this cluster.
@@ -119,11 +121,18 @@ class LinkedClusters:
 
     def start(self, stored_issuer: Callable[[RemotePeer], str]) -> None:
         """*stored_issuer* returns the CA that a link's stored imports came from, if there are any."""
+        # Imports without our records are an older release's, unless a snapshot can outlast the records.
+        if self._config.source.startswith("kube") or not self._config.snapshot_dir:
+            self._is_upgrade = self._is_open and any(map(stored_issuer, self._links.values()))
         for remote in tuple(self._links.values()):
             if self._lacks_ca(remote) and (issuer := stored_issuer(remote)):
                 self.answered(remote, issuer)
         self._is_started = True
         self._settle()
+
+    async def store(self) -> None:
+        """Store the records before a stop. Without any, the next start would look like an upgrade."""
+        await self._pins.refresh()
 
     def answered(self, remote: RemotePeer, issuer: str) -> bool:
         """Note the CA that answers at the address of a link. Return whether a link without a pin got it."""
@@ -166,7 +175,8 @@ class LinkedClusters:
             self._follow_recent(peer.issuer)
             return True
         if self._allowed is None:
-            is_welcome = self._is_open and not self._links
+            is_new = not self._links or (self._is_upgrade and peer.cluster not in self._link_names)
+            is_welcome = self._is_open and is_new
         else:
             domains = {"*", identity.trust_domain, *([""] if identity.trust_domain == own_domain else [])}
             is_welcome = self._is_allowed(peer.cluster, (peer.issuer,), domains)
@@ -197,8 +207,10 @@ class LinkedClusters:
             self._forget(caller)
         if self._is_open and self._is_started and self._links:
             now = self._clock.monotonic()
-            self._closes_at = self._closes_at or now + _FIRST_ANSWER_SECONDS
-            if now >= self._closes_at or not any(map(self._lacks_ca, self._links.values())):
+            wait = _UPGRADE_SECONDS if self._is_upgrade else _FIRST_ANSWER_SECONDS
+            self._closes_at = self._closes_at or now + wait
+            is_waiting = self._is_upgrade or any(map(self._lacks_ca, self._links.values()))
+            if now >= self._closes_at or not is_waiting:
                 self._close()
         is_everybody = self._admits_all or self._is_open
         linked = None if is_everybody else Audience(tuple(self._sorted), open_to_sidecars=True)

@@ -44,7 +44,7 @@ def test_an_upgrade_admits_a_named_one_way_caller_first_and_names_the_others(mes
     meshes.before_write = before_write
     plan = " ".join(succeed(meshes, UPGRADE).split())
     assert "west: Keep the one-way link from north" in plan
-    assert "makes west refuse the calls of south" in plan
+    assert "may make west refuse the calls of south" in plan
     assert str(west.releases["peerd"]["image"]) != image
     assert admitted_before[-1] == linked_from(west) == f"north={north.issuer}"
     assert (linked_from(east), linked_from(north), west.get("Gateway", "north")) == (None, None, None)
