@@ -5,6 +5,7 @@ import json
 import pytest
 import pytest_asyncio
 
+from peerd.model.diagnostic import Level
 from tests.support.builders.kube_objects import HTTP, kube_object, namespace, pod, service
 from tests.support.rigs.checked_pair import GLOBAL, CheckedPair
 from tests.support.rigs.operated import peerd, write_kubeconfig
@@ -125,6 +126,26 @@ async def test_status_as_json_counts_what_is_shared_now(pair):
         for each in shown["clusters"]
     ]
     assert seen == [(4, [("west", "ok", 2)]), (2, [("east", "ok", 3)])]
+
+
+async def test_check_fails_on_a_warning_only_with_that_threshold(pair):
+    async def check(*words, code):
+        done = await peerd(
+            "check", "--contexts=east,west", "-ojson", *words, config=pair.kubeconfig, code=code
+        )
+        return json.loads(done.stdout)["success"]
+
+    admin, strict = pair.east.api.admin, "--failure-threshold=warning"
+    misspelt = admin.create(
+        service("misspelt", annotations={"peering.peerd.io/min-redy": "2"}, clusterIP="10.96.0.23")
+    )
+    try:
+        await pair.until(lambda result: result.count(Level.WARNING), dial=False)
+        assert await check(code=0)
+        assert not await check(strict, code=1)
+    finally:
+        admin.delete(misspelt)
+    assert await check(strict, "--wait=1m", code=0)
 
 
 async def test_a_service_without_a_ready_pod_fails_the_list_of_its_namespace_alone(pair):
