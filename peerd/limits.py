@@ -64,6 +64,11 @@ COMPARED_SELECTORS = Limit("compared_selectors", 32, "selectors",
 COMPARED_LABELS = Limit("compared_labels", 16, "labels",
     "The same as for `compared_selectors`.",
     "Applies to one such selector.")
+COMPARED_RULES = Limit("compared_rules", 256, "rules",
+    "Other clusters then count only with exactly the same rules. In standalone, further ALLOW rules of"
+    " policies with targetRefs admit nobody.",
+    "Counts the DENY rules of one service's Pods, or all rules at its waypoint, once for each combination of"
+    " their values. Each adds 8 bytes to the summary.")
 LISTED_CLUSTERS = Limit("listed_clusters", 4_000, "clusters",
     "The annotation counts as a mistake, and no cluster gets the services. A problem names the object.",
     "Counts the entries of export-to or importers. Kubernetes allows 256 KiB of annotations.")

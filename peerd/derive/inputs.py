@@ -111,6 +111,7 @@ class Inputs:
         self.services: Input[str, Service] = engine.input("kubernetes services")
         self.slices: Input[str, SliceFacts] = engine.input("endpoint slices")
         self.pods: Input[str, PodFacts] = engine.input("pods")
+        self.pending_pods: Input[str, PodShape] = engine.input("pods without an address")
         self.pod_names: Input[str, PodName] = engine.input("names of pods")
         self.problems: Input[str, tuple[Diagnostic, ...]] = engine.input("problems of incoming objects")
         self.service_entries: Input[str, ServiceEntry] = engine.input("all service entries")
@@ -246,11 +247,18 @@ class Inputs:
         facts, problems = pod_facts(pod, self._shape) if isinstance(pod, Pod) else (None, ())
         problems += self._typos("Pod", pod)
         name = pod_name(pod) if isinstance(pod, Pod) else None
-        if problems or name or uid in self.problems.values or uid in self.pod_names.values:
+        is_pending = (
+            facts is None and isinstance(pod, Pod) and pod.status.phase not in {"Succeeded", "Failed"}
+        )
+        was_unusual = (
+            uid in self.problems.values or uid in self.pod_names.values or uid in self.pending_pods.values
+        )
+        if problems or name or is_pending or was_unusual:
             return (
                 (self.pods, uid, facts),
                 (self.problems, uid, problems or None),
                 (self.pod_names, uid, name),
+                (self.pending_pods, uid, self._shape(pod) if is_pending and isinstance(pod, Pod) else None),
             )
         return ((self.pods, uid, facts),)
 

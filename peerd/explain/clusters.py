@@ -1,8 +1,10 @@
 """The steps between clusters: which cluster gets which share, and the path into each."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from fractions import Fraction
 
+from peerd.explain.hostnames import object_of
+from peerd.explain.name import misjudged
 from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, target_port
 from peerd.explain.steps import (
     ASK_OPERATOR,
@@ -21,6 +23,7 @@ from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.links import PeerProblem
 from peerd.model.problems.paths import PathProblem
+from peerd.model.problems.policies import DifferenceProblem
 from peerd.model.routing import LOSS_FIX, WORKLOADS_FIX, Reason
 from peerd.model.wording import bars_importer
 
@@ -32,7 +35,9 @@ def unseen(cluster: str, home: View, far: View | None) -> str:
     return f"name the context of {cluster} too: --contexts {home.context or home.cluster},{cluster}"
 
 
-def clusters_step(service: Service, port: int, chosen: Mapping[str, Chosen], home: View) -> Step:
+def clusters_step(
+    service: Service, port: int, chosen: Mapping[str, Chosen], home: View, others: Mapping[str, View]
+) -> Step:
     """Return the step that says which clusters get the calls.
 
     The shares are those of ztunnel's choice. The reasons are those of the routing decision.
@@ -64,10 +69,24 @@ def clusters_step(service: Service, port: int, chosen: Mapping[str, Chosen], hom
         text += f", by the annotations in {home.served.steered_by}"
     partly = [to for to in destinations if to.share and to.reason == Reason.PARTLY_TAKEN]
     text += "".join(f"; {to.cluster} {Reason.PARTLY_TAKEN.text}" for to in partly)
-    result = Result.OK if shares and not partly else Result.WARNING
-    return Step(
-        StepKind.CLUSTERS, result, text or "none gets calls", "", home.cluster, total, (), tuple(destinations)
-    )
+    causes = dict(_kept_out_by_policies(service, port, destinations, home, others)) if shares else {}
+    text = "; ".join([text or "none gets calls", *causes])
+    result = Result.OK if shares and not partly and not causes else Result.WARNING
+    fix = next(iter(causes.values()), "")
+    return Step(StepKind.CLUSTERS, result, text, fix, home.cluster, total, (), tuple(destinations))
+
+
+def _kept_out_by_policies(
+    service: Service, port: int, destinations: list[Destination], home: View, others: Mapping[str, View]
+) -> Iterator[tuple[str, str]]:
+    """Yield why a policy here or there keeps calls from a peer, and what ends that. See also network.py."""
+    for problem in home.served.problems_of("/".join(("Service", *object_of(service)))):
+        if DifferenceProblem.has(problem):
+            yield problem.message, problem.fix
+    for to in destinations:
+        far = others.get(to.cluster) if to.reason == Reason.CLOSED else None
+        if far is not None and (step := misjudged(service, port, far, Fraction())) and not step.manifest:
+            yield f"in {to.cluster}, {step.text}", step.fix
 
 
 def gateway_step(service: Service | None, port: int, chosen: Chosen, home: View, caller: Workload) -> Step:

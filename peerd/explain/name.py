@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from fractions import Fraction
 
 import msgspec
+from msgspec.structs import replace
 
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.generated_names import pod_name
@@ -20,6 +21,7 @@ from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.key_values import split_list
 from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE
 from peerd.model.problems.calls import CHECK, CallProblem
+from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.problems.process import ProcessProblem
@@ -119,12 +121,19 @@ def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Step 
 
 
 def misjudged(service: Service, port: int, view: View, share: Fraction) -> Step | None:
-    """Return the step of a waypoint that is closed to other clusters, or may refuse them by mistake."""
+    """Return the step of a Service that is closed to other clusters, or may refuse them by mistake."""
     objects = ("/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry"))
     is_closed = port in view.served.closed_ports
     for problem in view.served.problems_of(*objects):
-        if is_closed and problem.code in {each.code for each in CLOSED_TO_PEERS}:
-            return view.fails(StepKind.POLICY, problem, share)
+        if is_closed and problem.code in {
+            each.code for each in (*CLOSED_TO_PEERS, ReachProblem.NetworkPolicyDropsPeers)
+        }:
+            step = view.fails(StepKind.POLICY, problem, share)
+            return (
+                replace(step, fix="apply the policy below", manifest=problem.manifest)
+                if problem.manifest
+                else step
+            )
         if not is_closed and problem.code in {
             WaypointProblem.RuleRefusesPeers.code,
             WaypointProblem.PortReadAsTcp.code,

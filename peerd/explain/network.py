@@ -111,7 +111,7 @@ def avoided(service: Service, home: View, others: dict[str, View]) -> Iterator[S
     views += [
         others[to.cluster]
         for to in idle
-        if to.reason == Reason.WORKLOADS_UNREACHABLE and to.cluster in others
+        if to.reason in {Reason.WORKLOADS_UNREACHABLE, Reason.CLOSED} and to.cluster in others
     ]
     for view in views:
         for problem in view.served.problems_of("/".join(("Service", *object_of(service)))):

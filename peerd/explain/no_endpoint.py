@@ -20,9 +20,10 @@ from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.paths import EXPOSE
+from peerd.model.problems.policies import DifferenceProblem
 from peerd.model.record import Record
 from peerd.model.routing import REFUSALS, SCOPE_RULE_FIX, Reason
-from peerd.publish.service_conditions import REACHABLE
+from peerd.publish.service_conditions import CLOSED, REACHABLE
 
 # How much a cause tells, from most to least.
 _CLEAR, _UNSEEN, _UNLABELLED, _VAGUE, _VAGUE_HERE = range(5)
@@ -106,6 +107,10 @@ def _closed_in(far: View | None, called: Service, port: int) -> _Ranked | None:
     if far is None or service is None:
         return None
     step = closed(service, far, Fraction()) or misjudged(service, port, far, Fraction())
+    reachable = condition(far.service_object(service), REACHABLE) if far.from_objects else {}
+    if step is None and reachable.get("reason") in {CLOSED, ReachProblem.NetworkPolicyDropsPeers.reason}:
+        message, _, fix = reachable["message"].rpartition(" [")[0].partition("; ")
+        step = _no_path(far.cluster, (f"in {far.cluster}, {message}", fix))
     return (_CLEAR, step) if step and step.result is Result.FAILED else None
 
 
@@ -120,6 +125,11 @@ def _of_peer(cluster: str, share: Share | None, service: Service, port: int, hom
         problem = CallProblem.NoPathToCluster.of(f"{cluster} {share.text}", _FIXES.get(share.reason, CHECK))
         of_link = home.served.problems_of(f"Gateway/{share.link}") if share.reason in REFUSALS else ()
         problem = next((each for each in of_link if each.field == TRUST_DOMAIN.field), problem)
+        if share.reason == Reason.LACKS_POLICY:
+            own = home.served.problems_of("/".join(("Service", *object_of(service))))
+            problem = next(
+                (each for each in own if each.code == DifferenceProblem.PeerLacksPolicy.code), problem
+            )
     return _CLEAR, step_of(failure(problem), StepKind.GATEWAY, cluster, Fraction())
 
 

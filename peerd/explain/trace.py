@@ -294,7 +294,7 @@ class _Trace:
     def _spread(self, caller: Caller, service: Service, chosen: Chosen) -> Iterator[Step]:
         home = self._home
         clusters = _by_cluster(chosen, home)
-        yield clusters_step(service, self._port, clusters, home)
+        yield clusters_step(service, self._port, clusters, home, self._others)
         yield from network.avoided(service, home, self._others)
         for cluster, endpoints in clusters.items():
             near = {each: part for each, part in endpoints.items() if each.network == home.served.network}
@@ -361,7 +361,7 @@ class _Trace:
     def _nowhere(self, service: Service, share: Fraction, exporters: Sequence[str] = ()) -> Iterator[Step]:
         """No cluster has an endpoint. The first cause stands for all calls."""
         if self._home.served.shares:
-            yield clusters_step(service, self._port, {}, self._home)
+            yield clusters_step(service, self._port, {}, self._home, self._others)
         first, *rest = causes(service, self._port, self._home, self._others, exporters)
         yield msgspec.structs.replace(first, share=share)
         yield from rest

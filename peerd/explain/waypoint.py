@@ -14,6 +14,7 @@ from peerd.model.address import GatewayAddress, Service, Workload
 from peerd.model.ingress_controllers import AGENTGATEWAY, controller_of_gateway
 from peerd.model.problems.calls import CallProblem
 from peerd.model.problems.ingress import IngressProblem
+from peerd.model.problems.policies import PolicyProblem
 from peerd.model.routing import Reason
 
 
@@ -57,7 +58,8 @@ def without_waypoint(service: Service, view: View, share: Fraction) -> Step:
             text = f"the Service names the waypoint {namespace}/{name}, and you may not list Gateways there"
             return view.step(StepKind.WAYPOINT, Result.UNKNOWN, text, ASK_OPERATOR, share)
     for problem in view.served.problems_of(f"Service/{service.namespace}/{service.name}"):
-        if problem.field == f"metadata.labels[{keys.USE_WAYPOINT}]":
+        is_of_label = problem.field == f"metadata.labels[{keys.USE_WAYPOINT}]"
+        if is_of_label or problem.code == PolicyProblem.PolicyMadeStricter.code:
             return view.warns(StepKind.WAYPOINT, problem, share)
     target = Place("Service", service.namespace, service.name)
     if idle := [each.key for each in authorization_policies(view, {target})]:

@@ -59,8 +59,34 @@ class SelectorDigest(Record, frozen=True):
     within: bool = False  # the selector includes the service's, so it selects no other Pods
 
 
+ANY_ALLOW = 1
+"""Among the hashes of DENY rules, this says that an ALLOW policy applies, and so refuses other callers."""
+
+
+class PodRules(Record, frozen=True):
+    """The hashes of the DENY rules for a service's Pods, sorted. Each rule is in one of the lists."""
+
+    on_all: tuple[int, ...] = ()
+    on_some: tuple[int, ...] = ()
+    on_none: tuple[int, ...] = ()  # they would apply to a Pod with further labels
+    is_isolated: bool = False  # a NetworkPolicy restricts the ingress of the Pods at which peers arrive
+
+    @property
+    def used(self) -> tuple[int, ...]:
+        return self.on_all + self.on_some
+
+    def lacks(self, other: "PodRules") -> set[int]:
+        """Return the rules of *other* that a call to these Pods could skip."""
+        return set(other.on_all).difference(self.on_all) | set(other.on_some).difference(
+            self.used, self.on_none
+        )
+
+
+NO_RULES = PodRules()
+
+
 class PolicyDigests(Record, frozen=True):
-    """The policies of one service in one cluster. They do not depend on its Pods."""
+    """The policies of one service in one cluster. Only `pods` depends on its Pods."""
 
     # For every Pod that the service may select:
     authorization: Digest = NO_POLICY
@@ -71,6 +97,13 @@ class PolicyDigests(Record, frozen=True):
     at_waypoint: Digest = NO_POLICY
     in_namespace: bool = False  # a policy of the service's own namespace applies
     may_differ: tuple[Aspect, ...] = ()
+    pods: PodRules | None = None  # None: the exporter does not say
+
+    @property
+    def has_authorization(self) -> bool:
+        """Whether an AuthorizationPolicy may apply to the service's Pods, or at its waypoint."""
+        selecting = (each.authorization for each in self.selectors)
+        return {self.authorization, self.unlisted, self.at_waypoint, *selecting} != {NO_POLICY}
 
 
 class Difference(Record, frozen=True):

@@ -91,7 +91,8 @@ CLUSTER_NAMES = Key(
     example="true")
 MAY_DIFFER: Key[frozenset[str]] = Key(
     "peering.peerd.io/may-differ", SERVICES, values.set_of(_EXCUSE), frozenset(),
-    "The [differences between clusters](differences.md) that are intended",
+    "The [differences between clusters](differences.md) that are intended. With `authorization`, calls go to"
+    " Pods that lack our policies",
     example="authorization,waypoint", if_invalid=_SKIPPED)
 POLICY_GAPS = Key(
     "peering.peerd.io/policy-gaps", SERVICES, values.one_of("close", "allow"), "close",

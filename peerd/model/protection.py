@@ -6,6 +6,7 @@ from functools import reduce
 from hashlib import sha256
 from operator import or_
 
+from peerd.model.differences import ANY_ALLOW
 from peerd.model.pod_groups import SubsetWays
 from peerd.model.record import Record
 from peerd.model.route_outline import RouteOutline
@@ -32,6 +33,22 @@ def union_of(parts: Iterable[int]) -> int:
     return int(reduce(or_, parts, 0))
 
 
+class WaypointRuleSet(Record, frozen=True):
+    """The hashes of the single rules that a waypoint applies to one name of a service, sorted."""
+
+    refusals: tuple[int, ...] = ()  # of DENY rules, and ANY_ALLOW
+    admissions: tuple[int, ...] = ()  # of ALLOW rules
+    others: int = 0  # a digest of all other policies, and of the trust domain
+
+    def is_as_strict_as(self, owner: "WaypointRuleSet") -> bool:
+        """Return whether these rules refuse every request that those of *owner* refuse."""
+        return (
+            self.others == owner.others
+            and set(self.refusals).issuperset(owner.refusals)
+            and (ANY_ALLOW not in owner.refusals or set(owner.admissions).issuperset(self.admissions))
+        )
+
+
 class Enforcement(Record, frozen=True):
     """What a cluster's waypoint does with the requests for one service."""
 
@@ -48,13 +65,26 @@ class Enforcement(Record, frozen=True):
     reads_locally: int = 0  # the same, for a request that equal policies have already admitted
     # The identities of a route parent's waypoints, if the backend has another namespace and other waypoints.
     foreign_waypoints: tuple[str, ...] = ()
+    # For the ordinary name and, if they differ, for the global one. Empty: not told, or there are too many.
+    rules: tuple[WaypointRuleSet, ...] = ()
+    all_settings: int = 0  # like `settings`, but also of those on which no policy depends yet
 
     def matches(self, owner: "Enforcement") -> bool:
-        """Return whether this waypoint has the policies of *owner*, and reads requests in the same way."""
-        if self.policies != owner.policies or not owner.policies or owner.allows_gaps:
+        """Return whether this waypoint is at least as strict as *owner*, and reads requests alike."""
+        if not owner.policies or (owner.allows_gaps and self.policies == owner.policies):
             return self.policies == owner.policies
+        if self.policies == owner.policies:
+            reads_alike = self.settings == owner.settings or not self.settings or not owner.settings
+        elif (
+            self.rules
+            and owner.rules
+            and all(self.rules[at].is_as_strict_as(owner.rules[at]) for at in (0, -1))
+        ):
+            reads_alike = self.settings == owner.settings or self.all_settings == owner.all_settings
+        else:
+            return False
         return (
-            (self.settings == owner.settings or not self.settings or not owner.settings)
+            reads_alike
             and set(self.http_ports).isdisjoint(owner.tcp_ports)
             and set(self.tcp_ports).isdisjoint(owner.http_ports)
             # Otherwise a third cluster could enter this waypoint, be misjudged, and be sent on.

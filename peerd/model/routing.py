@@ -151,6 +151,7 @@ class Reason(StrEnum):
     # These protect policies:
     CLOSED = "closed"
     OTHER_POLICIES = "other-policies"
+    LACKS_POLICY = "lacks-policy"
     WHOLE_PRINCIPAL = "whole-principal"
     # These come from the annotations of a service:
     STANDBY = "standby"
@@ -194,6 +195,7 @@ _TEXTS = {
     Reason.NO_SCOPE_RULE: "gets no calls, because the callers' mesh configuration has no serviceScopeConfigs",
     Reason.CLOSED: "gets no calls by this name, because they would skip a policy or find no endpoint",
     Reason.OTHER_POLICIES: "gets no calls, because they would skip or mislead the policy of a waypoint",
+    Reason.LACKS_POLICY: "gets no calls, because its Pods lack a policy that guards ours",
     Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",
     Reason.NETWORK_POLICY: "is closed to all known callers by a NetworkPolicy of ours",
     Reason.STANDBY: "stands by",
@@ -209,6 +211,7 @@ SCOPE_RULE_FIX = (
     "ask the platform team to add a rule to meshConfig.serviceScopeConfigs, with the scope GLOBAL for the"
     " Services that have the label istio.io/global=true"
 )
+OR_MAY_DIFFER = "; or, if that is meant, annotate the Service peering.peerd.io/may-differ=authorization"
 REFUSALS = frozenset({Reason.UNTRUSTED, Reason.RENEWING, Reason.OTHER_CA})
 """The reasons why a cluster would refuse our certificates (trust_domains.py)."""
 FAULT_FIXES = {
@@ -220,6 +223,7 @@ FAULT_FIXES = {
     **dict.fromkeys((Reason.NOT_TAKEN, Reason.PARTLY_TAKEN), "`peerd check --only mirrors,env` says why"),
     Reason.NO_SCOPE_RULE: SCOPE_RULE_FIX,
     Reason.PARTLY_ROUTED: "start Pods for the Service in {cluster}, and for each backend of its routes",
+    Reason.LACKS_POLICY: f"apply the Service's policies in {{cluster}} too{OR_MAY_DIFFER}",
     Reason.RECOVERING: "wait a minute",
     Reason.LOSSY: LOSS_FIX,
     **dict.fromkeys((Reason.WAYPOINT_DOWN, Reason.PAST_WAYPOINT), "repair the waypoint of the Service"),
@@ -228,6 +232,7 @@ FAULT_FIXES = {
 """What the page and `check` advise for a fault of a cluster. A mistake in an object has its own problem."""
 _BROKEN = REFUSALS | {
     Reason.OTHER_POLICIES,
+    Reason.LACKS_POLICY,
     Reason.WHOLE_PRINCIPAL,
     Reason.UNREACHABLE,
     Reason.WORKLOADS_UNREACHABLE,

@@ -20,3 +20,6 @@ Only releases before 0.12.0 needed them:
 The setting steering was a second name of probe-failover, and suggested weights:
   commands: [peerd serve --steering=]
   settings: [steering=$PEERD_STEERING, steering=off, steering=on]
+
+Calls no longer pass these policies and routes, so other problems say what is closed:
+  problems: [CallersJudgedByAddress, DenyRuleNeedsWaypoint, PolicyReadsAddresses, RoutesBypassed, RoutesSkipped]

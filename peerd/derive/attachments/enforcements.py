@@ -6,7 +6,9 @@ from peerd.derive.attachments.envoy_policies import PolicyGroup
 from peerd.derive.local.mesh import MeshFacts
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.policy.normal_forms import hash_of
-from peerd.model.protection import Enforcement, RequestPart, union_of
+from peerd.limits import COMPARED_RULES, hit
+from peerd.model.protection import Enforcement, RequestPart, WaypointRuleSet, union_of
+from peerd.model.record import shared
 
 _HTTP = {"", "HTTP", "HTTP2", "GRPC", "GRPC-WEB", "HTTP_PROXY"}  # Envoy detects HTTP on an undeclared port
 _ALL_STEPS = RequestPart.DOTS | RequestPart.SLASHES | RequestPart.ESCAPES
@@ -35,15 +37,18 @@ def enforcement_of(
         return int(parts | _ALL_STEPS & ~(steps or RequestPart(0)) if parts & RequestPart.PATH else parts)
 
     aliases = set(config.trust_domain_aliases) - {mesh.identity_domain}
-    settings = (
-        (name if steps is None else int(steps)) if reads & RequestPart.PATH else "",
-        sorted({*aliases, mesh.identity_domain}) if aliases and any(g.by_caller for g in groups) else "",
-        config.default_config.text if reads & RequestPart.PROXY_HEADERS else "",
+    every = (
+        name if steps is None else int(steps),
+        sorted({*aliases, mesh.identity_domain}) if aliases else "",
+        config.default_config.text,
     )
+    needed = reads & RequestPart.PATH, any(g.by_caller for g in groups), reads & RequestPart.PROXY_HEADERS
+    settings = tuple(each if is_needed else "" for each, is_needed in zip(every, needed, strict=True))
     changes = RequestPart.CALLER | RequestPart.PROXY_HEADERS | (RequestPart.PATH if steps is None else steps)
     ports = sorted(info.protocols) if any(group.by_http for group in groups) else ()
     return Enforcement(
         settings=hash_of(settings),
+        all_settings=hash_of(every) if groups else 0,
         http_ports=tuple(number for number, protocol in ports if protocol in _HTTP),
         tcp_ports=tuple(number for number, protocol in ports if protocol not in _HTTP),
         local_only=bool(local),
@@ -51,3 +56,22 @@ def enforcement_of(
         reads=with_steps(reads),
         reads_locally=with_steps(reads_locally),
     )
+
+
+def rule_sets(names: Sequence[Sequence[PolicyGroup]], domain: str) -> tuple[WaypointRuleSet, ...]:
+    """Return the rules of the groups for each of a service's *names*, or nothing if they are too many."""
+    sets = []
+    for groups in names:
+        if sum(len(each.refusals) + len(each.admissions) for each in groups) > COMPARED_RULES.value:
+            hit(COMPARED_RULES)
+            return ()
+        refusals, admissions, others = (
+            tuple(sorted(frozenset[int]().union(*parts)))
+            for parts in (
+                [g.refusals for g in groups],
+                [g.admissions for g in groups],
+                [g.others for g in groups],
+            )
+        )
+        sets.append(WaypointRuleSet(refusals, admissions, hash_of(others, domain)))
+    return shared(tuple(dict.fromkeys(sets))) if any(names) else ()

@@ -19,6 +19,7 @@ from peerd.derive.policy import conditions
 from peerd.derive.policy.conditions import Condition, conditions_of
 from peerd.derive.policy.normal_forms import hash_of, of_authorization, pack, unpack
 from peerd.derive.policy.remote_calls import JWT_FIELDS, UNKNOWN, Seen, meaning_of
+from peerd.derive.policy.single_rules import OF_CALLER, single_rules
 from peerd.derive.policy.targets import (
     GATEWAY,
     GATEWAY_CLASS,
@@ -30,7 +31,7 @@ from peerd.derive.policy.targets import (
 )
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.model import keys
-from peerd.model.differences import Digest
+from peerd.model.differences import ANY_ALLOW, Digest
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.attached import ALL_UNREADABLE, Attached, can_refuse
 from peerd.model.kube.istio import AuthorizationPolicy, WorkloadEntry
@@ -39,8 +40,7 @@ from peerd.model.record import Record
 
 _EVERY_WAYPOINT = Place(GATEWAY, "")
 _OF_NAME = {conditions.HOST, conditions.ADDRESS}
-_OF_CALLER = {conditions.PRINCIPAL, conditions.NAMESPACE, conditions.ACCOUNT, conditions.TRUST_DOMAIN}
-_OF_CONNECTION = {*_OF_CALLER, conditions.PORT, conditions.ADDRESS, conditions.SOURCE_ADDRESS}
+_OF_CONNECTION = {*OF_CALLER, conditions.PORT, conditions.ADDRESS, conditions.SOURCE_ADDRESS}
 _SENT_TO_AUTHORIZER = RequestPart.HOST | RequestPart.PATH | RequestPart.HEADERS | RequestPart.TOKEN
 # `keycloak`, `keycloak.auth.svc…`, or `keycloak.auth` without TLS: each cluster resolves these by itself.
 _URL_IN_CLUSTER = re.compile(r"(https?://[\w-]+(\.[\w.-]+\.svc(\.[\w.-]*)?)?|http://[\w-]+\.[\w-]+)([:/]|$)")
@@ -69,6 +69,7 @@ class EnvoyPolicy(Record, frozen=True):
     local_only: bool = False  # it may give another answer at a peer's waypoint
     reads: int = 0  # this and the next are as in `Enforcement`
     changes: int = 0
+    single_rules: frozenset[int] = frozenset()  # only of an ALLOW or a DENY that can be read
 
     @property
     def is_http_filter(self) -> bool:
@@ -118,6 +119,9 @@ class PolicyGroup(Record, frozen=True):
     reads: int
     changes: int
     by_http: tuple[EnvoyPolicy, ...]
+    refusals: frozenset[int]  # this and the next two are as in `WaypointRuleSet`
+    admissions: frozenset[int]
+    others: frozenset[int]
 
 
 class EnvoyPolicies:
@@ -210,11 +214,12 @@ class EnvoyPolicies:
 def _of_authorization(_ctx: Context, key: str, policy: AuthorizationPolicy) -> EnvoyPolicy | None:
     spec, namespace, found = policy.spec, policy.metadata.namespace, conditions_of(policy)
     of_name = tuple(each for each in found if each.attribute in _OF_NAME)
-    of_caller = tuple(each for each in found if each.attribute in _OF_CALLER)
+    of_caller = tuple(each for each in found if each.attribute in OF_CALLER)
     meaning = of_authorization(policy, ()) if spec.references or of_name or of_caller else None
     if meaning is None:
         return None
     deciding, is_custom = () if spec.action == "AUDIT" else tuple(found), spec.action == "CUSTOM"
+    is_plain = conditions.action_of(policy) in {conditions.ALLOW, conditions.DENY} and not spec.doubtful
     remote = [meaning_of(each.attribute) for each in deciding]
     unknown = next((each.name for each in deciding if meaning_of(each.attribute) is UNKNOWN), "")
     return EnvoyPolicy(
@@ -234,6 +239,7 @@ def _of_authorization(_ctx: Context, key: str, policy: AuthorizationPolicy) -> E
         conditions=deciding,
         unknown="a field that peerd cannot read" if spec.doubtful else unknown,
         is_custom=is_custom,
+        single_rules=frozenset(single_rules(policy) if is_plain and spec.references else ()),
         local_only=is_custom or spec.doubtful or not all(each.at_equal_waypoint for each in remote),
         reads=union_of(
             (
@@ -295,6 +301,8 @@ def _of_attached(_ctx: Context, name: str, obj: Attached) -> EnvoyPolicy | None:
 
 def _group(_ctx: Context, _target: Place, members: tuple[EnvoyPolicy, ...]) -> PolicyGroup:
     rules = frozenset().union(*(each.rules for each in members))
+    refusals = ({ANY_ALLOW} if each.allows else each.single_rules for each in members)
+    others = (each for each in members if each.unreadable or not (each.allows or each.single_rules))
     return PolicyGroup(
         members,
         rules,
@@ -307,6 +315,9 @@ def _group(_ctx: Context, _target: Place, members: tuple[EnvoyPolicy, ...]) -> P
         reads=union_of(each.reads for each in members),
         changes=union_of(each.changes for each in members),
         by_http=tuple(each for each in members if each.reads_http),
+        refusals=frozenset[int]().union(*refusals),
+        admissions=frozenset[int]().union(*(each.single_rules for each in members if each.allows)),
+        others=frozenset[int]().union(*(each.rules for each in others)),
     )
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from peerd.derive.attachments.closed_ports import misjudged_ports
-from peerd.derive.attachments.enforcements import enforcement_of
+from peerd.derive.attachments.enforcements import enforcement_of, rule_sets
 from peerd.derive.attachments.envoy_policies import EnvoyPolicies, PolicyGroup, admits_by_name
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
@@ -70,9 +70,11 @@ class Protections:
     def enforcement(self, ctx: Context, info: ServiceInfo) -> Enforcement:
         """Return what the policies at a service's waypoint do with a request."""
         own = ctx.get(self.table, info.key) or OwnProtection(UNPROTECTED, 0, 0)
-        groups = [group for each in self.at_waypoint(ctx, info) for group in each]
-        found = enforcement_of(info, groups, self._mesh.of(ctx), needs_caller=own.told.needs_caller)
-        found = replace(found, policies=own.meaning, closed_ports=own.closed_ports)
+        mesh, (common, *names) = self._mesh.of(ctx), self.at_waypoint(ctx, info)
+        groups = [group for each in (common, *names) for group in each]
+        found = enforcement_of(info, groups, mesh, needs_caller=own.told.needs_caller)
+        rules = rule_sets([common + each for each in names], mesh.identity_domain)
+        found = replace(found, policies=own.meaning, closed_ports=own.closed_ports, rules=rules)
         if self.allows_gaps(ctx, info):
             return replace(found, allows_gaps=True, reads=0, reads_locally=0)
         return found

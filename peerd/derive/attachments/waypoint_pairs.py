@@ -17,13 +17,14 @@ from msgspec.structs import replace
 
 from peerd.derive.attachments.protections import Protections
 from peerd.derive.attachments.traffic_objects import TrafficObjects
+from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import ServiceInfo, alias_target, hostname
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
-from peerd.limits import ROUTE_PARENTS, hit
+from peerd.limits import COMPARED_RULES, ROUTE_PARENTS, hit
 from peerd.model.federation import FederatedService, Freshness
 from peerd.model.identity import SpiffeId
 from peerd.model.protection import Enforcement, Protection, RequestPart, grant_for, union_of
@@ -41,7 +42,7 @@ class Pairing(Record, frozen=True):
     behind_ours: bool = True
     is_equal: bool = False  # our waypoint applies all that the peer's would, or counts as if it did
     may_differ: bool = False  # the peer's rollout window covers its routes and policies for the service
-    skipped: tuple[str, ...] = ()  # our route parents whose policies in the peer would be skipped
+    skipped: tuple[str, ...] = ()  # our route parents whose policies or routes in the peer would be skipped
     hidden: int = 0  # as in `PairVerdict`
     foreign: tuple[str, ...] = ()  # our foreign parents whose waypoints it refuses, as `ServiceInfo.where`
     unrefused: tuple[str, ...] = ()  # those that it does not refuse, although their routes are not safe
@@ -148,6 +149,12 @@ class WaypointPairs:
         if unlisted := parents[ROUTE_PARENTS.value :]:
             hit(ROUTE_PARENTS)
             parents[ROUTE_PARENTS.value :] = [] if unlisted[0].foreign_waypoints else [_ALL_OTHERS]
+        if (
+            sum(len(to.refusals + to.admissions) for each in parents for to in each.rules)
+            > COMPARED_RULES.value
+        ):
+            hit(COMPARED_RULES)
+            parents = [replace(each, rules=()) for each in parents]
         return replace(told, enforcement=own, route_parents=tuple(parents)) if own or parents else told
 
     def parents_of_import(self, ctx: Context, theirs: FederatedService) -> list[GuardedService]:
@@ -176,13 +183,15 @@ class WaypointPairs:
         verdict = judge_pair(own, (each.enforcement for each in parents), told, exported, excused)
         refused = [each.enforcement for each in parents if self._is_refused(ctx, link, theirs, each)]
         unrefused = [each for each in verdict.foreign if each not in refused]
+        bypassing = [each.enforcement.service for each in parents if self._skips_routes(ctx, link, each)]
+        skipped = dict.fromkeys((*verdict.skipped, *(() if told.enforced.allows_gaps else bypassing)))
         needs_ours = own is not None and own.policies and not own.allows_gaps and theirs.waypoint
         return Pairing(
             in_place_of_ours=own is None or not needs_ours or told.enforced.matches(own),
-            behind_ours=verdict.is_safe and not unrefused,
+            behind_ours=verdict.is_safe and not unrefused and not skipped,
             is_equal=verdict.is_equal,
             may_differ=told.enforced.service in excused and self._is_listed(theirs, theirs.resource_name),
-            skipped=tuple(str(infos[service].object) for service in verdict.skipped),
+            skipped=tuple(str(infos[service].object) for service in skipped),
             hidden=verdict.hidden,
             foreign=tuple(infos[each.service].where for each in refused),
             unrefused=tuple(infos[each.service].where for each in unrefused),
@@ -224,6 +233,18 @@ class WaypointPairs:
         """Return our services with these digests of their names."""
         return [each for service in services for each in ctx.find(self._by_digest, service)]
 
+    def _skips_routes(self, ctx: Context, link: str, parent: GuardedService) -> bool:
+        """Return whether our routes of a *parent* lead past a peer's, which may refuse or change requests."""
+        name = str(parent.info.object)
+        theirs, scoped = ctx.get(self._inputs.imports, (link, name)), ctx.get(self._scoped, name)
+        if theirs is None or scoped is None or parent.enforcement.foreign_waypoints:
+            return False
+        if theirs.protection.enforced.allows_gaps or WaypointRules(
+            ctx, self._traffic, scoped
+        ).replace_routes_of(theirs):
+            return False
+        return not self._excused_by(ctx, link, theirs, [], with_routes=True)
+
     def _is_refused(self, ctx: Context, link: str, theirs: FederatedService, parent: GuardedService) -> bool:
         """Return whether a peer has announced that it refuses the waypoints of our foreign *parent*.
 
@@ -238,7 +259,13 @@ class WaypointPairs:
         return bool(theirs.waypoint) or view.info.network != self._mesh.of(ctx).network
 
     def _excused_by(
-        self, ctx: Context, link: str, theirs: FederatedService, parents: list[GuardedService]
+        self,
+        ctx: Context,
+        link: str,
+        theirs: FederatedService,
+        parents: list[GuardedService],
+        *,
+        with_routes: bool = False,
     ) -> set[int]:
         """Return the services for which a peer counts our waypoint's policies as equal.
 
@@ -248,7 +275,9 @@ class WaypointPairs:
         for name in (theirs.resource_name, *(str(each.info.object) for each in parents)):
             # A parent's own summary also covers a route of ours that the peer has not heard of yet.
             own = theirs if name == theirs.resource_name else ctx.get(self._inputs.imports, (link, name))
-            if self._is_listed(theirs, name) or (own and self._is_listed(own, name + ONLY_POLICIES)):
+            if self._is_listed(theirs, name) or (
+                own and not with_routes and self._is_listed(own, name + ONLY_POLICIES)
+            ):
                 names.append(name)
         view = ctx.get(self._inputs.views, link) if names else None
         if view is None or view.freshness is not Freshness.FRESH:
@@ -328,7 +357,7 @@ class WaypointPairs:
     def _for_peers(self, own: Enforcement) -> Enforcement:
         if self._settings.sends_digests:
             return own
-        return replace(own, policies=own.policies and _SECRET, settings=0)
+        return replace(own, policies=own.policies and _SECRET, settings=0, rules=(), all_settings=0)
 
     def _guarded(self, ctx: Context, _key: str, info: ServiceInfo) -> GuardedService | None:
         if not info.service.has_waypoint:

@@ -55,6 +55,22 @@ class WaypointRules:
             or each.delegates
         ]
 
+    def differ_from(self, caller: Protection) -> bool:
+        """Return whether a peer's waypoint may lack something of ours that refuses or changes requests."""
+        return any(
+            each.delegates or not (is_replaced or digest in caller.traffic_digests)
+            for group, digest, is_replaced in zip(
+                self._groups, self.digests, _replaced(caller.outline, self.outline, self._ports), strict=True
+            )
+            for _, each in group
+        )
+
+    def replace_routes_of(self, owner: FederatedService) -> bool:
+        """Return whether our routes can apply in place of a peer's, as far as it has told them."""
+        told = owner.protection
+        has_same = {0, self.digests[0]}.issuperset(told.traffic_digests[:1])
+        return has_same or _replaced(self.outline, told.outline, owner.ports)[0]
+
     def are_all_in(self, caller: Protection) -> bool:
         """Return whether a peer's waypoint has all our routes and DestinationRules, with the same weights."""
         has_rules = caller.outline and _covers(caller.outline.applied_rules, self.outline.applied_rules)

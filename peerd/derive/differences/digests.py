@@ -63,9 +63,12 @@ class Digests:
         """Return *offers* with their digests. This step is last, so that a policy changes nothing else."""
         return engine.derive("offers with digests", offers, self._offer, joined=(self.table,))
 
-    def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
+    def _offer(self, ctx: Context, key: str, offer: FederatedService) -> FederatedService:
         own = ctx.same(self.table)
-        return offer if own is None else msgspec.structs.replace(offer, policies=own.digests)
+        if own is None:
+            return offer
+        digests = msgspec.structs.replace(own.digests, pods=self._summaries.pod_policies.announced(ctx, key))
+        return msgspec.structs.replace(offer, policies=shared(digests))
 
     def _own(self, ctx: Context, key: str, scoped: ScopedService) -> OwnPolicies | None:
         if scoped.definition is None or is_narrow(key):

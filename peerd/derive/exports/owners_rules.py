@@ -3,8 +3,8 @@
 A waypoint whose routes only share out or deliver requests otherwise passes while its cluster has ready Pods.
 Without Pods, it can enter ours with no risk of a loop. So in a fail-over, our canary gets its share.
 
-There is one exception for other differences, and it is reported. Our policies may refuse the other waypoint
-as a caller, so that each new route would stop all its requests.
+If our policies may refuse the other waypoint as a caller, entering ours would stop its requests. It then
+passes in a fail-over too, and despite sticky sessions, but never past a route that may refuse requests.
 """
 
 from collections import defaultdict
@@ -13,13 +13,10 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
-from peerd.derive.attachments.routes import TrafficObject
-from peerd.derive.attachments.waypoint_pairs import service_digest
 from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context
-from peerd.derive.local.services import service_of_host
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import some_of
 from peerd.model.diagnostic import Diagnostic
@@ -84,28 +81,13 @@ class OwnersRules:
             return chooses or rules.are_all_in(told) or self._may_refuse_waypoint()
         if in_window:
             return True
-        if self._may_refuse_waypoint():
-            kind = WaypointProblem.RoutesSkipped
-        else:
-            kind = WaypointProblem.WaypointNotPassed
-        if bypassed := self._bypassed(peer, missed):
-            self._note(WaypointProblem.RoutesBypassed, peer, bypassed)
-        if not bypassed or (told.outline and any(rule.to_service for rule in told.outline.rules)):
-            self._note(kind, peer, missed)
-        return kind is not WaypointProblem.WaypointNotPassed
-
-    def _bypassed(self, peer: Import, missed: list[TrafficObject]) -> list[TrafficObject]:
-        """Return our *missed* routes if the peer's own route leads straight to one of their backends here."""
-        ctx, names, routes = self._ctx, self._names, [each for each in missed if each.rules]
-        own = ctx.get(names.pairs.table, self._info.key)
-        for host in own.backends if own and routes and peer.service.protection.outline else ():
-            backend = service_of_host(host)
-            theirs = ctx.get(names.offers, (peer.origin.peer, backend))
-            parents = theirs.service.protection.route_parents if theirs else ()
-            is_routed = service_digest(str(self._info.object)) in {each.service for each in parents}
-            if is_routed and ctx.get(names.scoped, backend) is not None:
-                return routes
-        return []
+        is_harmless = not rules.differ_from(told) or self._names.protections.allows_gaps(
+            self._ctx, self._info
+        )
+        if is_harmless and self._may_refuse_waypoint():
+            return True
+        self._note(WaypointProblem.WaypointNotPassed, peer, missed)
+        return False
 
     def _may_refuse_waypoint(self) -> bool:
         callers = [parse_spiffe_id(identity) for identity in self._identities]

@@ -10,7 +10,8 @@ from peerd.derive.exports.summaries import waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.policy.admission import Callers, reads_addresses, refusing
+from peerd.derive.policy.admission import Callers, refusing
+from peerd.derive.policy.service_policies import PREFIX
 from peerd.derive.problems import keyed
 from peerd.model.authorization import Action, Authorization
 from peerd.model.diagnostic import Diagnostic
@@ -24,8 +25,7 @@ from peerd.model.record import Record
 class Refusal(Record, frozen=True):
     """The policies of one service that are at fault.
 
-    With an `obstacle`, they refuse all peers. With a `domain`, they refuse that trust domain. Otherwise they
-    only read addresses.
+    With an `obstacle`, they refuse all peers. Otherwise they refuse the trust domain `domain`.
     """
 
     service: str  # `<kind>/<namespace>/<name>`
@@ -45,17 +45,9 @@ class Refusals:
         self._policies = given.policies
         domains = engine.distinct("trust domains of peers", (given.peers.table,), _domain)
         self._domains = engine.index("all trust domains of peers", domains, lambda _key, _domain: (ONLY,))
-        beyond = engine.derive("peers in other networks", given.peers.table, self._in_other_network)
-        self._uses_gateway = engine.distinct("whether peers use our gateway", (beyond,), lambda _: [ONLY])
         self.table = engine.derive("refusals", scoped, self._refusal)
         by_policy = engine.index("refusals by policy", self.table, lambda _key, refusal: refusal.policies)
-        self.diagnostics = (
-            engine.derive_many("diagnostics of refusing policies", by_policy, _of_policy),
-            engine.derive_many("diagnostics of policies that read addresses", self.table, _of_service),
-        )
-
-    def _in_other_network(self, ctx: Context, _key: str, peer: RemotePeer) -> bool | None:
-        return None if peer.self_peer or peer.network == self._mesh.of(ctx).network != "" else True
+        self.diagnostics = (engine.derive_many("diagnostics of refusing policies", by_policy, _of_policy),)
 
     def _refusal(self, ctx: Context, key: str, scoped: ScopedService) -> Refusal | None:
         if waypoints_of(scoped.info):
@@ -69,7 +61,7 @@ class Refusals:
         if not any(policies for policies, _ in targets):
             return None
         where, domains = f"{scoped.info.source}/{key}", ctx.find(self._domains, ONLY)
-        if refusers := _refusers(targets, domains, in_blocks=True):
+        if refusers := _refusers(targets, domains):
             return Refusal(
                 where,
                 policy_names(refusers),
@@ -78,24 +70,20 @@ class Refusals:
         # A cluster that is listed may call us without a link from our side.
         others = {*domains, *(ctx.get(self._listed, ONLY) or ())} - {self._mesh.of(ctx).identity_domain}
         for domain in sorted(others):
-            refusers = _refusers(targets, [domain], in_blocks=True)
+            refusers = _refusers(targets, [domain])
             if refusers and all(each.action is Action.ALLOW for each in refusers):
                 return Refusal(where, policy_names(refusers), domain=domain)
-        # Do not report an ALLOW policy that also admits callers by their identity.
-        denying = (each for policies, _ in targets for each in policies if each.action is Action.DENY)
-        readers = [*filter(reads_addresses, (*denying, *_refusers(targets, domains, in_blocks=False)))]
-        uses_gateway = ctx.get(self._uses_gateway, ONLY) is not None
-        return Refusal(where, policy_names(readers)) if readers and uses_gateway else None
+        return None
 
 
 def _refusers(
-    targets: Sequence[tuple[list[Authorization], int]], domains: Sequence[str], *, in_blocks: bool
+    targets: Sequence[tuple[list[Authorization], int]], domains: Sequence[str]
 ) -> list[Authorization]:
     """Return the policies at fault if no caller is admitted at any port of any endpoint."""
     refusers: list[Authorization] = []
     for policies, port in targets:
         for domain in domains:
-            here = refusing(policies, Callers(domain, port, in_blocks))
+            here = refusing(policies, Callers(domain, port))
             if not here:
                 return []
             refusers += here
@@ -120,21 +108,11 @@ def _of_policy(_ctx: Context, policy: str, refusals: Sequence[Refusal]) -> dict[
     if domain := min((each.domain for each in refusals if each.domain), default=""):
         services = some([each.service for each in refusals if each.domain == domain])
         problems.append(PolicyProblem.PolicyRefusesTrustDomain(*place, domain, services))
-    if services := some([each.service for each in refusals if each.obstacle is None and not each.domain]):
-        problems.append(PolicyProblem.PolicyReadsAddresses(*place, services))
-    return keyed(problems)
+    return {} if PREFIX in policy else keyed(problems)
 
 
 def _listed(_ctx: Context, _key: str, trust: Trust) -> tuple[str, ...]:
     return tuple(each.name for each in trust.listed)
-
-
-def _of_service(_ctx: Context, _key: str, refusal: Refusal) -> dict[str, Diagnostic]:
-    if refusal.obstacle is not None or refusal.domain:
-        return {}
-    return keyed(
-        [PolicyProblem.CallersJudgedByAddress(refusal.service, "spec.selector", some(refusal.policies))]
-    )
 
 
 def policy_names(policies: Iterable[Authorization]) -> tuple[str, ...]:

@@ -8,8 +8,11 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from peerd.derive.differences.groups import Groups
+from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
+from peerd.derive.exports.closed_pods import ClosedPods
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.outside_endpoints import OutsideEndpoints
 from peerd.derive.exports.pod_groups import LocalPodGroups
@@ -24,6 +27,7 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.network.ends import Ends
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
 from peerd.model.address import GatewayAddress, NamespacedHostname, Workload
@@ -85,6 +89,9 @@ class Summaries:
         self.groups = LocalPodGroups(engine, given)
         self.outside = OutsideEndpoints(engine, given)
         self.behind_waypoints = WaypointEndpoints(engine, given)
+        self.ends, self.policy_groups = Ends(engine, given), Groups(engine, given)
+        self.closed_pods = ClosedPods(engine, given, self.ends, self.services_of_waypoints)
+        self.pod_policies = PodPolicies(engine, given, self.policy_groups, self.closed_pods)
         self._mesh = given.mesh
         self._kinds = given.kinds
         self.keeps_own_ports = given.kinds.keeps_own_ports
@@ -127,6 +134,7 @@ class Summaries:
                 self.routed.table,
                 self._services,
                 self.groups.announced,
+                self.closed_pods.table,
             ),
         )
 
@@ -193,9 +201,11 @@ class Summaries:
         audience = self.audiences.of(ctx, scoped) or ctx.get(self.audiences.importers, ONLY)
         if audience and (scoped.waypoint or not told.enforced.allows_gaps):
             told = replace(told, restricted=True, admitted_clusters=admitted_clusters(audience))
+        hosts = tuple(sorted({definition.host, local_host, *scoped.aliases, *told.closed}))
+        if ctx.same(self.closed_pods.table) is not None:
+            return replace(told, closed=hosts)
         if not scoped.waypoint:
             return told
-        hosts = tuple(sorted({definition.host, local_host, *scoped.aliases, *told.closed}))
         service = str(scoped.info.object)
         if ctx.get(self.behind_waypoints.closed, service) or ctx.find(self.relays.closed, service):
             return replace(told, closed=hosts)

@@ -180,20 +180,22 @@ class Waypoints:
             return selector is not None and selector.matches({} if facts is None else facts.labels)
         return waypoint.namespace == namespace
 
-    def _target(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> Binding:
-        """Prefer the object's own label to the namespace's, even if the object names a missing waypoint."""
+    def named(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> str | None:
+        """Return the waypoint that the object's label names, even if it is missing, or else the namespace."""
         if object_labels.get(keys.USE_WAYPOINT) == "none":
-            return _UNBOUND
+            return None
         label_names = (keys.USE_WAYPOINT, keys.USE_WAYPOINT_NAMESPACE)
         name = _waypoint_name(object_labels, *label_names, namespace)
         if name is None:
             facts = ctx.get(self._namespaces, namespace)
             if facts is None or facts.labels.get(keys.USE_WAYPOINT) == "none":
-                return _UNBOUND
+                return None
             name = _waypoint_name(facts.labels, *label_names, namespace)
-            if name is None:
-                return _UNBOUND
-        return self._resolve(ctx, name, namespace)
+        return name
+
+    def _target(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> Binding:
+        name = self.named(ctx, namespace, object_labels)
+        return _UNBOUND if name is None else self._resolve(ctx, name, namespace)
 
     def _resolve(self, ctx: Context, name: str, namespace: str) -> Binding:
         waypoint = ctx.get(self.table, name)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from itertools import islice
 
+from peerd.derive.exports import closed_pods
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -10,7 +11,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.network.ends import OTHER_CLUSTERS, Ends, PeerEnds
+from peerd.derive.network.ends import OTHER_CLUSTERS, Ends
 from peerd.derive.network.openings import find_openings
 from peerd.derive.network.rules import Drop, End
 from peerd.limits import NETWORK_POLICY_DROPS
@@ -18,7 +19,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.network_policies import NetworkPolicyProblem
 
-FIELD = "(NetworkPolicies)"
+FIELD = closed_pods.FIELD
 
 
 def waypoint_pods(ctx: Context, ends: Ends, exports: Summaries, info: ServiceInfo) -> list[End]:
@@ -72,8 +73,7 @@ class InboundDrops:
     ) -> None:
         """*grants* has the services whose Pods the waypoints of peers may call past our own waypoint."""
         self._ends, self._exports, self._grants = ends, exports, grants
-        peers = engine.index("all peers as ends", ends.peers, lambda _key, _peer: (ONLY,))
-        self._flat = engine.derive("Pods of peers on our network", peers, _flat_peers)
+        self._flat = exports.closed_pods.flat
         self.table = engine.derive("dropped calls of peers", given.global_services.scoped, self._check)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:
@@ -104,8 +104,3 @@ class InboundDrops:
             for destination in destinations:
                 for source in sources:
                     yield from ends.drops(ctx, source, destination)
-
-
-def _flat_peers(_ctx: Context, _key: str, peers: tuple[PeerEnds, ...]) -> tuple[tuple[End, ...], bool]:
-    """Return the Pods of the peers on our network, and whether all peers are there."""
-    return tuple(peer.pods for peer in peers if peer.pods), all(peer.pods for peer in peers)

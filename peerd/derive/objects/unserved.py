@@ -1,7 +1,8 @@
 """Reports the policies that no proxy of this cluster enforces, and the routes and Gateways that none serves.
 
-ztunnel enforces only the policies that select Pods. All else needs an Envoy, and only an istiod configures
-Istio's Envoys. Another controller may run a waypoint or a gateway of its own class, and peerd trusts it to.
+ztunnel enforces only the policies that select Pods, or that policy/service_policies.py gives it. All else
+needs an Envoy, and only an istiod configures Istio's Envoys. Another controller may run a waypoint or a
+gateway of its own class, and peerd trusts it to.
 """
 
 from collections.abc import Iterator
@@ -66,8 +67,10 @@ class Unserved:
         return False
 
     def _lacks_other_waypoint(self, ctx: Context, reference: TargetReference, namespace: str) -> bool:
-        """Return whether a target has no waypoint that works without an istiod."""
+        """Return whether a target has no waypoint that works without an istiod, and no ztunnel steps in."""
         for place in targets_of([reference], namespace):
+            if self._given.policies.replace_waypoint(ctx, place):
+                return False
             if place.kind == GATEWAY_CLASS:
                 is_installed = ctx.get(self._given.inputs.gateway_classes, place.name) is not None
                 return not is_installed or self._needs_istiod(ctx, place.name)

@@ -65,7 +65,6 @@ class Callers(Record, frozen=True):
 
     domain: str
     port: int = 0  # of the called Pod; 0: unknown
-    in_blocks: bool = True  # their address may be in the `ipBlocks` of a policy
     destination: bytes | None = None
 
     def has_principal(self, pattern: StringMatch) -> bool | None:
@@ -87,7 +86,7 @@ class Callers(Record, frozen=True):
         return None
 
     def comes_from(self, _block: AddressBlock) -> bool | None:
-        return None if self.in_blocks else False
+        return None
 
 
 class Admission(Record, frozen=True):

@@ -2,6 +2,9 @@
 
 ztunnel sees connections, not HTTP requests. An ALLOW rule with HTTP attributes is left out, which is the safe
 choice. A DENY rule loses only its HTTP attributes, as in istiod, and so it denies more than its author wrote.
+
+In istiod, a DENY rule never matches if nothing is left of one of its parts, and CUSTOM has no effect.
+Where no Envoy can step in, the conversion is *strict*: such a part always matches, and CUSTOM counts as DENY.
 """
 
 from collections.abc import Callable, Sequence
@@ -34,20 +37,28 @@ _ONLY_DEFAULT = TrustDomains(DEFAULT_DOMAIN, accepted=(DEFAULT_DOMAIN,))
 
 
 def convert_policy(
-    policy: AuthorizationPolicy, root_namespace: str, domains: TrustDomains = _ONLY_DEFAULT
+    policy: AuthorizationPolicy,
+    root_namespace: str,
+    domains: TrustDomains = _ONLY_DEFAULT,
+    *,
+    is_strict: bool = False,
 ) -> tuple[Authorization | None, tuple[Diagnostic, ...]]:
     """Return *policy* as ztunnel gets it, and its problems.
 
-    A policy gives None if it has targets (then it is for waypoints), or if its action is neither ALLOW nor
-    DENY.
+    Unless *is_strict*, a policy gives None if it has targets (then it is for waypoints), or if its action is
+    neither ALLOW nor DENY.
     """
-    if policy.spec.references:
+    if policy.spec.references and not is_strict:
         return None, ()
     meta, where = policy.metadata, name_of("AuthorizationPolicy", policy)
-    action = Action.__members__.get(action_of(policy))
+    is_custom = is_strict and action_of(policy) == "CUSTOM"
+    action = Action.DENY if is_custom else Action.__members__.get(action_of(policy))
     if action is None:
         return None, (PolicyProblem.ActionNeedsWaypoint(where, "spec.action", policy.spec.action),)
-    converter = _Converter(where, action, domains)
+    converter = _Converter(where, action, domains, is_strict=is_strict)
+    if is_custom:
+        effect = "ztunnel cannot ask an authorizer, so it refuses every connection that the rules may match"
+        converter.problems.append(PolicyProblem.PolicyMadeStricter(where, "spec.action", effect))
     if not is_dry_run(policy) and (word := DRY_RUN.read(meta)) not in _FALSE:
         converter.problems.append(PolicyProblem.DryRunInvalid(where, DRY_RUN.field, word))
     converted = (converter.rule(rule, f"spec.rules[{at}]") for at, rule in enumerate(rules_of(policy)))
@@ -61,7 +72,8 @@ def convert_policy(
 
 
 class _Converter:
-    def __init__(self, where: str, action: Action, domains: TrustDomains) -> None:
+    def __init__(self, where: str, action: Action, domains: TrustDomains, *, is_strict: bool) -> None:
+        self._is_strict = is_strict and action is Action.DENY
         self._where = where
         self._allows = action is Action.ALLOW
         self._domains = domains
@@ -82,9 +94,15 @@ class _Converter:
             if self._allows:
                 self.problems.append(PolicyProblem.AllowRuleNeedsWaypoint(*about))
                 return None
-            is_idle = any(set(each.matches) == {_NEVER} for each in clauses)
-            problem = PolicyProblem.DenyRuleNeedsWaypoint if is_idle else PolicyProblem.RulePartlyEnforced
-            self.problems.append(problem(*about))
+            if self._is_strict:
+                effect = (
+                    f"ztunnel cannot see {about[2]}, so it refuses all that the rest of this rule matches"
+                )
+                self.problems.append(PolicyProblem.PolicyMadeStricter(self._where, field, effect))
+            else:
+                is_idle = any(set(each.matches) == {_NEVER} for each in clauses)
+                effect = "this DENY rule never matches" if is_idle else "it checks only the other attributes"
+                self.problems.append(PolicyProblem.RulePartlyEnforced(*about, effect))
         return Rule(tuple(clauses))
 
     def _principals(self, entry: Sequence[Condition]) -> Principals:
@@ -99,7 +117,8 @@ class _Converter:
             return _NEVER  # to ztunnel, an empty list would be no condition
         fields = {"not_" * each.negated + _FIELDS[each.attribute][0]: found for each, found in lists.items()}
         match = Match(principals=callers.wanted, not_principals=callers.unwanted, **fields)
-        return None if match == _NEVER and any(each.attribute in _SEEN for each in entry) else match
+        counts = any(self._is_strict or each.attribute in _SEEN for each in entry)
+        return None if match == _NEVER and counts else match
 
     def _values(self, condition: Condition) -> tuple[Any, ...]:
         """Leave out the invalid values. Only a port or an address can be invalid."""

@@ -5,10 +5,8 @@ authorization.py converts one AuthorizationPolicy, and peer_authentication.py co
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from msgspec.structs import replace
-
 from peerd.derive import labels
-from peerd.derive.given import Given
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Selection, SelectorIndex
 from peerd.derive.local.mesh import ONLY, MeshFacts
@@ -21,12 +19,13 @@ from peerd.derive.policy.peer_authentication import (
     refuse_plaintext,
     static_strict_policy,
 )
-from peerd.derive.policy.targets import is_dry_run, selector_of
+from peerd.derive.policy.service_policies import Converted, ServicePolicies
+from peerd.derive.policy.targets import Place, is_dry_run, selector_of
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN, TrustDomains
 from peerd.derive.policy.unlisted_domains import accepted_domains
 from peerd.derive.problems import keyed, name_of
 from peerd.model.authorization import Authorization, PolicyScope
-from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.istio import AuthorizationPolicy, PeerAuthentication
@@ -47,7 +46,7 @@ class PolicyInfo(Record, frozen=True):
 class Policies:
     """All policies by resource name, and which of them a workload lists."""
 
-    def __init__(self, engine: Engine, given: Given, *, links: Collection[str, Gateway]) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, *, links: Collection[str, Gateway]) -> None:
         self._given = given
         self._mesh = given.mesh
         self._links = engine.index(
@@ -76,8 +75,12 @@ class Policies:
         )
         everywhere = engine.index("all peer authentications", self._admitted, lambda _key, _policy: (ONLY,))
         derived = engine.derive("converted peer authentications", self._admitted, self._authentication)
+        self._services = (
+            ServicePolicies(engine, given, self._convert) if given.settings.lacks_istiod else None
+        )
         self.wire = engine.union(
             "wire policies",
+            *([self._services.wire] if self._services else []),
             engine.derive_many("sent authorization policies", converted, _sent),
             engine.derive_many("sent peer authentications", derived, _sent),
             engine.derive_many("sent doubtful peer authentications", doubtful, _sent),
@@ -86,6 +89,7 @@ class Policies:
         self._unselective = engine.index("policies without a selector", self.wire, _scopes)
         self.diagnostics = (
             *(IstiodGaps(engine, given).diagnostics if given.settings.mode.has_istiod else ()),
+            *(self._services.diagnostics if self._services else ()),
             engine.derive_many("trust domain diagnostics", self._domains, self._unused_alias),
             engine.derive_many(
                 "authorization policy diagnostics",
@@ -101,6 +105,18 @@ class Policies:
         """Return the policies that ztunnel applies to a workload of *namespace* with these *listed* ones."""
         general = (*ctx.find(self._unselective, namespace), *ctx.find(self._unselective, ""))
         return [*filter(None, (ctx.get(self.wire, name) for name in listed)), *general]
+
+    def in_place_of_waypoint(self, ctx: Context, service: str) -> tuple[str, ...]:
+        """Return the policies with targets that the Pods of a service enforce, by its resource name."""
+        own = ctx.get(self._services.table, service) if self._services else None
+        return () if own is None else own.sources
+
+    def replace_waypoint(self, ctx: Context, target: Place) -> bool:
+        """Return whether ztunnels enforce the policies of a waypoint's *target*."""
+        return self._services is not None and ctx.get(self._services.applied, target) is not None
+
+    def domains(self, ctx: Context) -> TrustDomains:
+        return ctx.get(self._domains, ONLY) or TrustDomains(self._mesh.of(ctx).identity_domain)
 
     def is_ours(self, ctx: Context, namespace: str, marks: Mapping[str, str]) -> bool:
         is_ours = labels.in_revision(marks, self._mesh.of(ctx).revision)
@@ -121,13 +137,16 @@ class Policies:
     def _authorization(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> PolicyInfo | None:
         if not self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels):
             return None
-        mesh = self._mesh.of(ctx)
-        domains = ctx.get(self._domains, ONLY) or TrustDomains(mesh.identity_domain)
-        record, problems = convert_policy(policy, mesh.config.root_namespace, domains)
-        if self._given.settings.lacks_istiod and policy.spec.action != "AUDIT" and not is_dry_run(policy):
-            problems = tuple(map(_without_envoys, problems))
-        problems = (*problems, *_not_for_the_mesh(name_of("AuthorizationPolicy", policy), mesh))
+        record, problems = (None, ()) if policy.spec.references else self._convert(ctx, policy)
+        problems = (*problems, *_not_for_the_mesh(name_of("AuthorizationPolicy", policy), self._mesh.of(ctx)))
         return PolicyInfo(record, selector_of(policy), problems)
+
+    def _convert(self, ctx: Context, policy: AuthorizationPolicy) -> Converted:
+        if not self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels):
+            return None, ()
+        root = self._mesh.of(ctx).config.root_namespace
+        is_strict = self._given.settings.lacks_istiod and not is_dry_run(policy)
+        return convert_policy(policy, root, self.domains(ctx), is_strict=is_strict)
 
     def _admit(self, ctx: Context, _key: str, policy: PeerAuthentication) -> PeerAuthentication | None:
         ours = self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels)
@@ -170,17 +189,15 @@ class Policies:
             for info in self._selecting.find(ctx, place, all_labels)
             if info.policy is not None
         ]
+        if self._services is not None:
+            names += (
+                to.policy.resource_name for to in self._services.selecting.find(ctx, namespace, all_labels)
+            )
         authentications = (
             *self._authenticating.find(ctx, namespace, all_labels),
             *self._inherited(ctx, namespace, root),
         )
         return (*sorted(names), *policies_of(namespace, all_labels, authentications, root))
-
-
-def _without_envoys(problem: Diagnostic) -> Diagnostic:
-    """Make it an error if ztunnel lets through what a policy refuses, since no Envoy steps in."""
-    opens = problem.code in {PolicyProblem.ActionNeedsWaypoint.code, PolicyProblem.DenyRuleNeedsWaypoint.code}
-    return replace(problem, severity=Level.ERROR) if opens else problem
 
 
 def _not_for_the_mesh(where: str, mesh: MeshFacts) -> tuple[Diagnostic, ...]:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from functools import lru_cache
 
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -46,12 +47,14 @@ class Backends:
         given: GivenNames,
         *,
         waypoints: PeerWaypoints | None,
+        pod_policies: PodPolicies,
         blocked: Collection[ImportKey, bool],
         merged: Collection[str, ServiceInfo],
     ) -> None:
         self._names = names = given.global_services
         self._is_addon = given.settings.mode.has_istiod
         self._waypoints, self.blocked, self._merged = waypoints, blocked, merged
+        self._pod_policies = pod_policies
         joined = names.taken_over, names.flat_endpoints, blocked
         self.table = engine.derive("backends", names.imports, self._of_import, joined=joined)
         self.pools = engine.tally("pools of backends", self.table, _pools)
@@ -136,11 +139,15 @@ class Backends:
         """Return whether closed names, trust and policies let us call a peer, and why it is closed."""
         if reason := self._why_closed(ctx, to, key, sidecars=sidecars):
             return Verdict.CLOSED, reason
+        mismatch = self._pod_policies.mismatch(ctx, to, without_stand_in(key))
+        if mismatch and not mismatch.is_stricter:
+            return Verdict.CLOSED, Reason.LACKS_POLICY
+        usual = Verdict.STANDBY if mismatch else Verdict.OPEN
         if self._waypoints is None:
-            return Verdict.OPEN, None
+            return usual, None
         info = ctx.get(self._merged, key)
         stands_by = info is not None and self._waypoints.standby_cause(ctx, info, to, key.partition("/")[2])
-        return Verdict.STRICT_STANDBY if stands_by else Verdict.OPEN, None
+        return Verdict.STRICT_STANDBY if stands_by else usual, None
 
     def _why_closed(self, ctx: Context, to: Import, key: str, *, sidecars: bool) -> Reason | None:
         if to.is_closed(key):

@@ -81,7 +81,12 @@ class Routing(OwnPods):
         self._steering, self._mixed, self._preferences = steering, mixed, preferences
         self.waypoints = PeerWaypoints(engine, given, exports, steering) if is_addon else None
         self.backends = Backends(
-            engine, given, waypoints=self.waypoints, blocked=blocked, merged=mixed.merged
+            engine,
+            given,
+            waypoints=self.waypoints,
+            pod_policies=exports.pod_policies,
+            blocked=blocked,
+            merged=mixed.merged,
         )
         self.has_waypoint = self.backends.has_waypoint
         super().__init__(

@@ -34,7 +34,7 @@ class HopRoutes:
         self._names = given.global_services
         self._routing = tables.routing
         self._steering = steering
-        self._exports = tables.exports.table
+        self._exports, self._pod_policies = tables.exports.table, tables.exports.pod_policies
         self._services = services
         self._endpoints = engine.index("endpoints behind the hop", workloads, _names_behind_hop)
         imported = tables.hop.names
@@ -49,7 +49,7 @@ class HopRoutes:
         service = f"{name.namespace}/{name.name}"
         serves = self._routing.local_state(ctx, service, key) is Reason.SERVING
         export = ctx.get(self._exports, service) if serves else None
-        return export if export is not None and export.capacity and not export.waypoint else None
+        return export if export and export.capacity and export.open_hosts() and not export.waypoint else None
 
     def _served(self, ctx: Context) -> Service | None:
         """Return the Service that ztunnels get for the current hostname, the weighted one if it exists."""
@@ -94,6 +94,8 @@ class HopRoutes:
         """
         for to in self._names.imports_of(ctx, key):
             if to.refusal or to.is_closed(key) or not count_healthy(to.service.capacity):
+                continue
+            if self._pod_policies.are_missing(ctx, to, key):
                 continue
             if ctx.get(self._targets, to.origin.peer) and (called == key or to.replaces_waypoint):
                 yield to, self._routing.route(ctx, to, called).is_called

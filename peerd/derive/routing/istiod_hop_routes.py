@@ -34,10 +34,10 @@ class IstiodHopRoutes:
         self._names = given.global_services
         self._targets = tables.hop
         self._routing = tables.routing
-        self._exports = tables.exports.table
+        self._exports, self._pod_policies = tables.exports.table, tables.exports.pod_policies
         self._steering = tables.steering.table
         self._assignments = assignments
-        self._past = tables.past
+        self._past, self._closed_pods = tables.past, tables.exports.closed_pods.table
         joined = (self._steering, assignments)
         self.table = engine.derive_many("routes of the hop", tables.hop.names, self._routes, joined=joined)
 
@@ -68,8 +68,9 @@ class IstiodHopRoutes:
         """Return the local export, if a retry can come back through our gateway, straight to its Pods."""
         export = ctx.get(self._exports, name.service) if name.serves_locally else None
         is_straight = not name.has_waypoint or ctx.get(self._past.returns, name.service)
+        is_closed = ctx.get(self._closed_pods, name.service) is not None
         has_way = is_straight and ctx.get(self._targets.known, OWN_CLUSTER)
-        return export if export and export.capacity and has_way else None
+        return export if export and export.capacity and has_way and not is_closed else None
 
     def _stand_ins(
         self, ctx: Context, name: GlobalName, imports: Sequence[Import]
@@ -89,6 +90,7 @@ class IstiodHopRoutes:
                 or to.is_closed(name.key)
                 or to.service.protection.only_by_grant
                 or not reaches_pods
+                or self._pod_policies.are_missing(ctx, to, name.key)
             ):
                 continue
             route = routes.get(to.origin.peer, CallShare(share=0))

@@ -206,7 +206,9 @@ class PeerWaypoints:
         named, imported = ctx.get(self._names.taken_over, key), ctx.get(self._names.offers, key)
         if named is None or named.key != info.key or imported is None:
             return False
-        if imported.service.protection.closed_ports:
+        if imported.service.protection.closed_ports or self._exports.pod_policies.are_missing(
+            ctx, imported, info.key
+        ):
             return False
         own = ctx.get(self._names.protections.table, info.key)
         return own is None or not own.digest or own.allows_gaps or imported.replaces_waypoint

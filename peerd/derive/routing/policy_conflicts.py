@@ -1,20 +1,24 @@
 """Reports the peers that get no calls, or not all, because a policy of theirs or of ours would be lost."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.differences.pod_rules import Mismatch, PodPolicies
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.policies import DifferenceProblem
 from peerd.model.problems.waypoints import WaypointProblem, despite_equal_waypoints
 from peerd.model.protection import RequestPart, grant_for
-from peerd.model.routing import Reason
+from peerd.model.routing import ClusterRoute, Reason
+
+_Routes = Mapping[str, ClusterRoute]  # of one import, by `<namespace>/<host>`
 
 _CHANGES = {
     RequestPart.CALLER: "hides the caller",
@@ -30,14 +34,35 @@ class PolicyConflicts:
     """Keeps the problems in `diagnostics`. Each is on the local service, or on the link if there is none."""
 
     def __init__(
-        self, engine: Engine, names: GlobalServices, grants: Collection[str, tuple[int, ...]] | None
+        self,
+        engine: Engine,
+        names: GlobalServices,
+        grants: Collection[str, tuple[int, ...]] | None,
+        pod_policies: PodPolicies,
+        routes: Collection[tuple[str, str], _Routes],
     ) -> None:
-        self._names, self._grants = names, grants
+        self._names, self._grants, self._pod_policies = names, grants, pod_policies
+        idle = engine.filter(
+            "imports that policies may keep idle", (routes,), lambda to: any(_idle_names(to))
+        )
+        mismatches = engine.derive(
+            "peers with other policies on Pods", idle, self._mismatch, joined=(names.offers,)
+        )
+        by_service = engine.index("these peers by service", mismatches, lambda key, _mismatch: key[1:])
         self.diagnostics = engine.union(
             "problems of policies for peers",
             engine.derive_many("conflicts of policies", names.guarded_by_service, self._check),
             engine.derive_many("problems of closed ports", names.scoped, self._misjudged),
+            engine.derive_many("problems of policies on Pods", by_service, _of_pods),
         )
+
+    def _mismatch(self, ctx: Context, _key: tuple[str, str], routes: _Routes) -> tuple[str, Mismatch] | None:
+        """Return a peer that gets no calls, if the policies on its Pods differ from ours."""
+        to = ctx.same(self._names.offers)
+        for key in _idle_names(routes):
+            if to is not None and (mismatch := self._pod_policies.mismatch(ctx, to, key)):
+                return to.origin.cluster, mismatch
+        return None
 
     def _misjudged(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Return the problems of rules that mean something else for calls through the gateway.
@@ -122,6 +147,20 @@ class PolicyConflicts:
             yield from (WaypointProblem.PeerRouteSkipsPolicy(at, *about) for at in (place, own.info.where))
         if hidden:
             yield WaypointProblem.PeerChangesRequests(own.info.where, ATTACHED_FIELD, *_describe(hidden))
+
+
+def _idle_names(routes: _Routes) -> Iterator[str]:
+    return (key for key, to in routes.items() if to.route.reason in {Reason.LACKS_POLICY, Reason.STANDBY})
+
+
+def _of_pods(_ctx: Context, _service: str, peers: tuple[tuple[str, Mismatch], ...]) -> dict[str, Diagnostic]:
+    """Return one problem for the peers that lack a policy of a service's Pods, and one for stricter peers."""
+    at, problems = (peers[0][1].where, "spec.selector"), []
+    if lacking := {cluster: to.policies for cluster, to in peers if not to.is_stricter}:
+        problems.append(DifferenceProblem.PeerLacksPolicy(*at, some_of(lacking), lacking[min(lacking)]))
+    if stricter := {cluster for cluster, to in peers if to.is_stricter}:
+        problems.append(DifferenceProblem.PeerHasStricterPolicy(*at, some_of(stricter)))
+    return keyed(problems)
 
 
 def _describe(hidden: dict[str, int]) -> tuple[str, str]:

@@ -8,7 +8,6 @@ from peerd.derive.exports.past_waypoints import PastWaypoints
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.hop.targets import HopUpstreams
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.network.ends import Ends
 from peerd.derive.network.inbound import InboundDrops, only_through_waypoint
 from peerd.derive.network.outbound import OutboundDrops
 from peerd.derive.routing.decision import Routing
@@ -40,7 +39,7 @@ class RoutingTables:
             engine, given.global_services.wire, exports.table
         )
         self.steering = SteeringPolicies(engine, given)
-        ends = Ends(engine, given)
+        ends = exports.ends
         self.ingresses = Ingresses(engine, given, given.global_services.traffic.objects)
         self.ends, self.mixed = ends, MixedNames(engine, given, self.steering.table)
         self.outbound = OutboundDrops(engine, given, ends, exports=exports, hop=hop, ingresses=self.ingresses)
@@ -63,7 +62,9 @@ class RoutingTables:
             )
             calling_back, grants = self.past.last_callers, self.past.grants
         self.inbound = InboundDrops(engine, given, ends, exports, grants)
-        self.conflicts = PolicyConflicts(engine, given.global_services, grants)
+        self.conflicts = PolicyConflicts(
+            engine, given.global_services, grants, exports.pod_policies, routing.routes
+        )
         self.stand_ins = stand_ins = StandIns(engine, given, routing, self.for_machines, calling_back)
         self.remote = RemoteEndpoints(engine, given, routing=routing, stand_ins=stand_ins, hop=hop.links)
         self.override_routes = override_routes(engine, given.global_services, stand_ins.routes)

@@ -1,9 +1,27 @@
 """Problems of AuthorizationPolicies and PeerAuthentications."""
 
 from peerd.model.problems.base import OR_RUN_ISTIOD, Area, Error, Warn
+from peerd.model.routing import OR_MAY_DIFFER
 
 _USE_A_WAYPOINT = "name the Service or Gateway in targetRefs and let a waypoint enforce the policy"
 _ONLY_CONNECTIONS = f"use only identities, addresses and ports in this rule{OR_RUN_ISTIOD}"
+
+
+class DifferenceProblem(Area):
+    """Policies on Pods that differ between clusters."""
+
+    guide = "reference/differences.md#when-calls-stay-here"
+
+    PeerLacksPolicy = Warn[str, str](
+        "no call goes to {clusters} while it has Pods here, because the Pods there are not guarded by"
+        " {policies}",
+        "apply the same there" + OR_MAY_DIFFER,
+    )
+    PeerHasStricterPolicy = Warn[str](
+        "no call goes to {clusters} while a Pod is ready here, because the Pods there have a DENY rule that"
+        " ours lack, or an ALLOW policy where ours have none",
+        "apply the same AuthorizationPolicies here" + OR_MAY_DIFFER,
+    )
 
 
 class PolicyProblem(Area):
@@ -24,17 +42,6 @@ class PolicyProblem(Area):
         "no caller from another cluster is admitted to {services}",
         "{fix}",
         remedy="allow the principals of these callers, or narrow the DENY rule that matches them",
-    )
-    PolicyReadsAddresses = Warn[str](
-        "cannot tell the callers of {services} apart: calls from other networks arrive from the address"
-        " of our east-west gateway",
-        "name callers by principals or namespaces, not by ipBlocks",
-        subject="the policy",
-    )
-    CallersJudgedByAddress = Warn[str](
-        "AuthorizationPolicy {names} looks at addresses, but calls from other networks arrive from the"
-        " address of our east-west gateway",
-        "name callers by principals or namespaces, not by ipBlocks",
     )
     ActionNeedsWaypoint = Warn[str](
         "ztunnel knows no action {action}",
@@ -58,15 +65,17 @@ class PolicyProblem(Area):
         _USE_A_WAYPOINT,
         without_istiod=_ONLY_CONNECTIONS,
     )
-    DenyRuleNeedsWaypoint = Warn[str](
-        "ztunnel cannot see {attributes}, so this DENY rule never matches",
+    RulePartlyEnforced = Warn[str, str](
+        "ztunnel cannot see {attributes}, so {effect}",
         _USE_A_WAYPOINT,
         without_istiod=_ONLY_CONNECTIONS,
+        means="ztunnel cannot see some attributes of a DENY rule, so the rule matches more calls, or none",
     )
-    RulePartlyEnforced = Warn[str](
-        "ztunnel cannot see {attributes} and checks only the other attributes",
-        _USE_A_WAYPOINT,
-        without_istiod=_ONLY_CONNECTIONS,
+    PolicyMadeStricter = Warn[str](
+        "{effect}",
+        "select the Pods with a selector, and use only the actions ALLOW and DENY, with identities, addresses"
+        f" and ports{OR_RUN_ISTIOD}",
+        means="without an istiod, ztunnels enforce a policy for an Envoy, and may refuse more",
     )
     RulePortInvalid = Warn[str]("{value!r} is not a port and is left out", "write a number from 1 to 65535")
     RuleBlockInvalid = Warn[str](

@@ -57,11 +57,16 @@ class ClosedProblem(Area):
         " asked`",
     )
     RuleMissesPeers = Error[str, str, str](
-        "its waypoint is closed to other clusters, because {policy} cannot check {path} on a call through the"
-        " east-west gateway",
+        "it is closed to other clusters, because {policy} cannot check {path} on a call through the east-west"
+        " gateway",
         "{edit}" + _RESTORE,
         remedy="write the rule without ports and IP addresses, or give the calling clusters the same waypoint"
         " and policies" + _RESTORE,
+    )
+    NetworkPolicyHidesCallers = Error[str, str, int, str](
+        "it is closed to other clusters, because NetworkPolicy {policies} admits {sources} to port {port} of"
+        " {destinations} without naming it, and so would admit every namespace of those clusters",
+        "if they may call, name the gateway's Pods in a NetworkPolicy, as `peerd check` prints it" + _RESTORE,
     )
     PortClosedToPeers = Warn[str, str, str, str](
         "its waypoint is closed to other clusters on port {ports}, because {policy} cannot check {path} on a"
@@ -98,6 +103,7 @@ class ClosedProblem(Area):
 
 CLOSED_TO_PEERS = (
     ClosedProblem.RuleMissesPeers,
+    ClosedProblem.NetworkPolicyHidesCallers,
     ClosedProblem.PortClosedToPeers,
     ClosedProblem.PortNeedsProtocol,
     ClosedProblem.PolicyFieldUnproven,
@@ -185,8 +191,9 @@ class WaypointProblem(Area):
     )
     RouteSkipsPeerPolicy = Warn[str, str, str](
         "our waypoints and ingress gateways do not call {service} in {clusters}: our routes lead there from"
-        " {parents}, past the policies that it has there",
-        "there, give the backend the waypoint and policies of that Service" + _OR_SAME + _RESTORE + " there",
+        " {parents}, past the policies or routes that it has there",
+        "give that Service the same routes and policies in both clusters; or there, give the backend its"
+        " waypoint and policies" + _RESTORE + " there",
     )
     PeerRouteSkipsPolicy = Warn[str, str, str](
         "the waypoint of {clusters} may not call {backend} here: its routes lead there from {parent}, past"
@@ -230,19 +237,9 @@ class WaypointProblem(Area):
     )
     WaypointNotPassed = Warn[str, str](
         "requests from {clusters} pass a waypoint there and ours, because only ours can apply {objects}."
-        " They come only while that cluster has no ready Pod",
-        "if they should spread, apply the same routes and DestinationRules there, without consistentHash or"
+        " They come only while that cluster has no ready Pod, and fail if our policies refuse its waypoint",
+        "apply the same routes and DestinationRules there, without consistentHash or"
         " delegate. Weights, timeouts, retries and pools may differ",
-    )
-    RoutesSkipped = Warn[str, str](
-        "requests from {clusters} skip {objects}: they go past our waypoint, because its policies could"
-        " refuse what comes from the waypoint there",
-        "apply the same routes and DestinationRules there; or, in both clusters, " + _ADMIT,
-    )
-    RoutesBypassed = Warn[str, str](
-        "requests from {clusters} skip {routes}: the route there differs in more than weights, and leads"
-        " straight to the backends here",
-        "apply the same rules there, or refuse requests with an AuthorizationPolicy",
     )
     AuthorizerAskedAgain = Warn[str, str](
         "requests from {clusters} pass a waypoint there and ours, because {policies} must ask our own"

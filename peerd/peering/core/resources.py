@@ -45,7 +45,7 @@ from peerd.model.protection import UNPROTECTED, Enforcement, Protection
 from peerd.model.record import shared
 from peerd.model.resource import FEDERATED_SERVICE, MEMBER, PEER_INFO, SEGMENT, VIEW, DecodeError, Resource
 from peerd.model.steering import parse_steering
-from peerd.peering.core.digests import decode_digests, encode_digests
+from peerd.peering.core.digests import decode_digests, decode_rule_sets, encode_digests
 from peerd.peering.core.outlines import decode_outline
 from peerd.peering.core.pod_groups import decode_groups, decode_subset_ways, encode_groups
 from peerd.xds.core.protobuf import any_header, frame, version_of
@@ -224,6 +224,8 @@ def _decode_enforcement(told: pb.Enforcement) -> Enforcement:
         reads=told.reads,
         reads_locally=told.reads_locally,
         foreign_waypoints=tuple(told.foreign_waypoints),
+        rules=decode_rule_sets(told.rules),
+        all_settings=told.all_settings,
     )
 
 

@@ -233,16 +233,15 @@ def test_a_rule_with_fields_of_layer_7_allows_less_and_denies_more(field, rule, 
     assert problem == Reported("AllowRuleNeedsWaypoint", field)
     record, (problem,) = convert({"action": "DENY", "rules": [rule]})
     assert record.rules[0].clauses[0].matches[0] == left
-    assert problem in (Reported("RulePartlyEnforced", field), Reported("DenyRuleNeedsWaypoint", field))
+    assert problem == Reported("RulePartlyEnforced", field)
 
 
-@pytest.mark.provokes("DenyRuleNeedsWaypoint")
 def test_a_deny_rule_of_which_nothing_is_left_matches_nobody_and_is_reported():
     rule = {"from": [{"source": {"requestPrincipals": ["*"]}}]}
     record, (problem,) = convert({"action": "DENY", "rules": [rule]})
     nobody = (Rule((Clause((Match(),)),)),)
     assert record == Authorization("p", "shop", PolicyScope.NAMESPACE, Action.DENY, nobody)
-    assert problem == Reported("DenyRuleNeedsWaypoint", "requestPrincipals")
+    assert problem == Reported("RulePartlyEnforced", "requestPrincipals", "never matches")
 
 
 EAST = "east.example/ns/shop/sa/web"

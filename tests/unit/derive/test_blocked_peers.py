@@ -47,7 +47,7 @@ CALLERS = {
 @pytest.mark.parametrize(("objects", "shares"), CALLERS.values(), ids=CALLERS)
 @pytest.mark.provokes("NetworkPolicyDropsCaller")
 def test_blocked_callers_get_a_warning_and_move_calls_only_together(objects, shares):
-    mesh = mesh_of(ours(), *pods("east", 1), *objects)
+    mesh = mesh_of(ours(annotations=notes(may_differ="authorization")), *pods("east", 1), *objects)
     assert (mesh.percent(), reported(mesh.east)) == (shares, WARNING)
 
 

@@ -227,7 +227,7 @@ def test_calls_stay_direct_where_they_would_end_otherwise_and_the_service_says_w
     ],
 )
 def test_a_policy_that_judges_both_ways_alike_moves_no_call(tree):
-    assert with_callers(tree).percent(HOST) == BY_SIZE
+    assert with_callers(tree, may_differ="authorization").percent(HOST) == BY_SIZE
 
 
 def test_the_owner_can_ignore_only_the_egress_rules_of_other_namespaces():

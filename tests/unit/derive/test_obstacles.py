@@ -250,14 +250,10 @@ def test_a_policy_of_the_whole_mesh_counts_and_a_dry_run_does_not():
     assert causes(guarded(allow(), annotations={"istio.io/dry-run": "true"})) == []
 
 
-@pytest.mark.provokes("PolicyReadsAddresses", "CallersJudgedByAddress")
 @pytest.mark.parametrize("action", [allow, deny])
-def test_a_policy_that_relies_on_addresses_is_told_that_it_sees_the_gateway(action):
+def test_a_policy_that_relies_on_addresses_closes_the_service(action):
     cluster = guarded(action(rule(ipBlocks=["10.9.0.0/16"])))
-    assert cluster.codes(SERVICE) + cluster.codes(POLICY) == [
-        "CallersJudgedByAddress",
-        "PolicyReadsAddresses",
-    ]
+    assert cluster.codes(SERVICE) + cluster.codes(POLICY) == ["RuleMissesPeers"]
 
 
 # -- work ------------------------------------------------------------------------------------------------

@@ -8,6 +8,7 @@ from tests.support.builders import audiences
 from tests.support.builders.attached import (
     HTTP,
     ORDINARY,
+    SERVER,
     TO_ENTRY,
     TO_SERVICE,
     TO_WAYPOINT,
@@ -128,7 +129,6 @@ def test_a_caller_without_pods_keeps_its_peer_through_each_step_of_a_canary():
     assert not west.gateway_clusters[f"{PAST_WAYPOINT}{ORDINARY}:80"].same_policies
 
 
-@pytest.mark.provokes("RoutesSkipped")
 @pytest.mark.parametrize(
     ("refusing", "mended"),
     [
@@ -141,14 +141,66 @@ def test_a_caller_without_pods_keeps_its_peer_through_each_step_of_a_canary():
     ],
     ids=["accounts", "a token", "namespaces"],
 )
-def test_a_new_route_does_not_lead_requests_into_policies_that_would_refuse_them(refusing, mended):
+def test_a_route_is_not_skipped_even_if_our_policies_then_refuse_the_requests(refusing, mended):
     east, west = linked([refusing], [refusing, canary(0)])
-    assert (calls_peer(east), gateway(west)) == (False, "passes")
-    assert "RoutesSkipped" in west.codes(SERVICE)
+    assert (calls_peer(east), gateway(west)) == (False, "enters")
+    assert "WaypointNotPassed" in west.codes(SERVICE)
+    write(west, reviews(**{"policy-gaps": "allow"}))
+    assert gateway(west) == "passes"
     write(east, mended)
-    write(west, mended)
+    write(west, mended, reviews())
     settle(east, west)
     assert gateway(west) == "enters"
+
+
+def test_equal_sticky_sessions_do_not_lead_a_fail_over_into_policies_that_would_refuse_it():
+    east, west = linked([allow("client"), STICKY, UNREADY], [allow("client"), STICKY])
+    assert (calls_peer(east), gateway(west)) == (True, "passes")
+
+
+def _with(rule, **operation):
+    rule["spec"]["rules"].append({"to": [{"operation": operation}]})
+    return rule
+
+
+NO_ADMIN = policy(TO_WAYPOINT, name="no-admin")
+OF_THE_OWNER = {  # east has allow("client") and NO_ADMIN
+    "one more caller": ([allow("billing", "client"), NO_ADMIN], True),
+    "one more rule, and the first for paths": ([_with(allow("client"), paths=["/open"]), NO_ADMIN], True),
+    "a DENY less": ([allow("client")], True),
+    "no ALLOW": ([NO_ADMIN], True),
+    "another caller": ([allow("billing"), NO_ADMIN], False),
+    "one more DENY": ([allow("client"), _with(policy(TO_WAYPOINT, name="no-admin"), methods=["PUT"])], False),
+    "tokens": ([allow("billing", "client"), NO_ADMIN, tokens()], False),
+}
+
+
+@pytest.mark.parametrize(("theirs", "passes"), OF_THE_OWNER.values(), ids=OF_THE_OWNER)
+def test_a_waypoint_passes_while_it_is_at_least_as_strict_as_the_owners(theirs, passes):
+    east, west = linked([allow("client"), NO_ADMIN, UNREADY], theirs)
+    assert (gateway(west) == "passes") == passes
+    assert not (passes and gateway(east) == "passes"), "the looser waypoint must be refused"
+    write(east, SERVER)
+    settle(east, west)
+    assert calls_peer(east) == passes
+
+
+def test_a_wider_allow_costs_no_request_before_the_caller_hears_of_it():
+    east, west = linked([allow("client"), UNREADY], [allow("client")])
+    write(west, allow("billing", "client"))
+    assert (calls_peer(east), gateway(west)) == (True, "passes")
+    learn(east, west)
+    write(east, allow("billing", "client"))
+    assert (calls_peer(east), gateway(west)) == (True, "passes")
+
+
+def test_release_0_12_gets_no_grant_that_it_would_take_for_outdated():
+    east, west = linked([allow("client")], [allow("billing", "client")])
+    export = east.exports["shop/reviews"]
+    told = replace(export.protection, enforcement=replace(export.protection.enforcement, rules=()))
+    east.exports["shop/reviews"] = replace(export, protection=told)
+    learn(west, east)
+    assert gateway(west) != "passes"
 
 
 def test_a_peer_that_does_not_tell_its_routes_cannot_skip_ours():

@@ -53,7 +53,7 @@ def errors(*clusters):
 @pytest.mark.provokes("PeerRefusesWaypoint")
 @pytest.mark.parametrize("gaps", ["close", "allow"])
 def test_routed_is_false_while_the_peer_refuses_our_waypoint(gaps):
-    east, west = linked([allow("client")], [allow("client", "new"), reviews(**{"policy-gaps": gaps})])
+    east, west = linked([allow("client", "old")], [allow("client", "new"), reviews(**{"policy-gaps": gaps})])
     assert not errors(east, west), "each serves its own requests"
     east.apply([gone("Pod", "shop", "reviews-1")])
     settle(east, west)
@@ -72,7 +72,7 @@ def test_routed_stays_true_if_requests_pass_both_waypoints(tree):
 
 
 def test_no_tunnel_into_a_refusing_waypoint_outlasts_the_grant():
-    east, west = linked([allow("client"), UNREADY], [allow("client", "new")])
+    east, west = linked([allow("client", "old"), UNREADY], [allow("client", "new")])
     refused = dict(east.mirrored)
     write(east, allow("client", "new"))
     assert east.mirrored == refused, "a new connection would still enter the waypoint"

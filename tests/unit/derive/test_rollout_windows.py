@@ -193,12 +193,11 @@ def test_a_harmless_difference_opens_no_window_and_leaves_it_to_the_next_edit():
     assert (calls_peer(east), gateway(west)) == (True, "passes")
 
 
-@pytest.mark.parametrize("old", [POOL, REFUSING], ids=["a pool", "a route that refuses"])
 @pytest.mark.parametrize("first", [0, 1], ids=["east first", "west first"])
-def test_an_old_difference_of_routes_does_not_use_up_the_window_of_policies(old, first):
-    east, west = both = timed([allow("client"), UNREADY], [allow("client"), window(), old])
+def test_an_old_difference_of_routes_does_not_use_up_the_window_of_policies(first):
+    east, west = both = timed([allow("client"), UNREADY], [allow("client"), window(), POOL])
     west.wait(3600)
-    write(both[first], allow("client", "new"))
+    write(both[first], allow("new"))
     assert calls_peer(east)
     settle(east, west)
     write(west, window() | {"status": {"conditions": conditions_tree(conditions(west).values(), 0)}})
@@ -209,12 +208,12 @@ def test_an_old_difference_of_routes_does_not_use_up_the_window_of_policies(old,
     assert gateway(restarted) == "enters"
 
 
-@pytest.mark.parametrize(("policies", "way"), [([], "enters"), ([allow("client")], "passes")])
-def test_the_window_of_policies_does_not_excuse_an_old_route(policies, way):
+@pytest.mark.parametrize("policies", [[], [allow("client")]])
+def test_the_window_of_policies_does_not_excuse_an_old_route(policies):
     east, west = timed(policies, [*policies, window(), REFUSING])
     write(west, policy(TO_WAYPOINT, name="new"))
     settle(east, west)
-    assert (calls_peer(east), gateway(west)) == (False, way)
+    assert (calls_peer(east), gateway(west)) == (False, "enters")
 
 
 def test_a_saved_summary_that_seems_equal_opens_no_window():

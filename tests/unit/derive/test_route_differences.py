@@ -371,7 +371,7 @@ def test_a_fail_over_passes_the_owners_canary_unless_its_policies_would_refuse_t
     east, west = linked([*common, UNREADY, virtual(split(0))], [*common, virtual(split(5))])
     assert (calls_peer(east), gateway(west)) == (True, way)
     codes = {*east.codes(SERVICE), *west.codes(SERVICE)}
-    assert not {"WaypointNotPassed", "RoutesSkipped", "WaypointDoesNotSpread"} & codes
+    assert not {"WaypointNotPassed", "WaypointDoesNotSpread"} & codes
     write(east, SERVER)
     settle(east, west)
     assert (calls_peer(east), gateway(west)) == (True, "passes")
@@ -383,14 +383,13 @@ def test_sticky_sessions_of_an_ingress_spread_while_the_subsets_differ():
     assert calls_peer(linked([ours, service("reviews", GLOBAL, ports=[HTTP])], [theirs])[0])
 
 
-@pytest.mark.provokes("RoutesBypassed")
-def test_the_owner_learns_that_a_peers_route_leads_past_its_403():
+def test_our_route_does_not_lead_past_the_403_of_a_peer():
     primary, main = backend("primary", 2, GLOBAL | BOUND), rule({"primary": 100})
-    east, west = linked([primary, virtual(main)], [primary, virtual(FORBIDDEN, main)])
+    east, _ = linked([primary, virtual(main)], [primary, virtual(FORBIDDEN, main)])
+    assert not calls_peer(east, "shop/primary.shop.svc.cluster.local")
+    assert Reported("RouteSkipsPeerPolicy", "west", "shop/reviews") in east.problems("Service/shop/primary")
+    write(east, virtual(FORBIDDEN, main))
     assert calls_peer(east, "shop/primary.shop.svc.cluster.local")
-    expected = Reported("RoutesBypassed", "east", "VirtualService shop/rule")
-    assert expected in west.problems(SERVICE)
-    assert "WaypointNotPassed" not in west.codes(SERVICE)
 
 
 TOO_LARGE = RouteOutline((OutlineRule(1),) * (OUTLINE_RULES.value + 1))

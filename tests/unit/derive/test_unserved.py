@@ -45,11 +45,12 @@ def levels(cluster, place=POLICY):
 @pytest.mark.provokes("PolicyWithoutProxy")
 @pytest.mark.parametrize("action", ["ALLOW", "DENY", "CUSTOM"])
 @pytest.mark.parametrize("mode", [*WITHOUT_ISTIOD, RunMode.ADDON])
-def test_a_policy_for_a_service_without_a_waypoint_is_an_error(mode, action):
+def test_a_policy_for_a_service_without_a_waypoint_is_an_error_unless_our_ztunnels_step_in(mode, action):
     east = shop(
         mode, build.reviews(behind="none"), build.SERVER, build.policy(build.TO_SERVICE, action=action)
     )
-    assert levels(east) == [("PolicyWithoutProxy", Level.ERROR)]
+    assert (("PolicyWithoutProxy", Level.ERROR) in levels(east)) is mode.has_istiod
+    assert ("PolicyMadeStricter" in east.codes(POLICY)) is not mode.has_istiod
     east.apply([gone("AuthorizationPolicy", "shop", "rule")])
     assert not east.problems(POLICY)
 
@@ -92,18 +93,20 @@ def test_a_policy_that_refuses_nothing_needs_no_proxy():
 
 
 @pytest.mark.parametrize(
-    ("action", "code", "opens"),
+    ("action", "code", "is_made_stricter"),
     [
-        ("DENY", "DenyRuleNeedsWaypoint", True),
+        ("DENY", "RulePartlyEnforced", True),
         ("CUSTOM", "ActionNeedsWaypoint", True),
         ("AUDIT", "ActionNeedsWaypoint", False),
         ("ALLOW", "AllowRuleNeedsWaypoint", False),
     ],
 )
 @pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
-def test_a_rule_that_ztunnel_skips_is_an_error_where_no_envoy_can_enforce_it(mode, action, code, opens):
+def test_a_rule_that_ztunnel_cannot_judge_is_reported(mode, action, code, is_made_stricter):
     east = shop(mode, build.policy(action=action))
-    assert levels(east) == [(code, Level.ERROR if opens and not mode.has_istiod else Level.WARNING)]
+    assert east.codes(POLICY)[0] == (
+        "PolicyMadeStricter" if is_made_stricter and not mode.has_istiod else code
+    )
     assert ("targetRefs" in east.problems(POLICY)[0].fix) is mode.has_istiod
 
 

@@ -5,7 +5,7 @@ from fractions import Fraction
 
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import ORDINARY, policy, route, to, waypoint
-from tests.support.builders.kube_objects import HTTP, pod, service
+from tests.support.builders.kube_objects import HTTP, kube_object, pod, service
 from tests.support.rigs.addon import BY_RULE, GUARDED
 from tests.support.rigs.explained import CLIENT, Mesh, outcome
 
@@ -54,8 +54,10 @@ def test_the_steering_of_the_backend_decides():
     assert {cluster for cluster, _ in answers(mesh.explain(ORDINARY))} == {"east"}
 
 
-def test_a_policy_at_the_backends_pods_in_a_peer_fails_that_share():
-    step = in_release(west=[policy(ports=["8080"])]).explain(ORDINARY).decisive
+def test_a_policy_at_the_backends_pods_in_a_peer_fails_that_share_only_with_consent():
+    assert in_release(west=[policy(ports=["8080"])]).explain(ORDINARY).decisive is None
+    meant = kube_object("Namespace", "shop", "", annotations={"peering.peerd.io/may-differ": "all"})
+    step = in_release(west=[meant, policy(ports=["8080"])]).explain(ORDINARY).decisive
     assert (step.result, step.cluster, step.share) == ("failed", "west", Fraction(3, 5))
 
 

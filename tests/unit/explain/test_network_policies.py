@@ -59,6 +59,8 @@ def wall(direction, *rules, where="shop", **spec):
 
 
 NEIGHBOURS_IN = wall("Ingress", {"from": [{"podSelector": {}}]})
+GAPS = kube_object("Namespace", "shop", "", annotations={"peering.peerd.io/policy-gaps": "allow"})
+"""With it, an ingress policy does not close the Service, and probes decide."""
 CLUSTER_OUT = wall("Egress", {"to": [{"namespaceSelector": {}}]})
 
 
@@ -110,19 +112,19 @@ CLOSED = {
     "into the Pods": (
         [],
         [NEIGHBOURS_IN],
-        "suspect pods west",
+        "failed policy west",
         "shop/ingress drops connections from the east-west gateway to port 15008 of shop/reviews-0",
     ),
     "past the gateway's address": (
         [],
         [wall("Ingress", {"from": [{"ipBlock": {"cidr": "10.0.0.0/8", "except": ["10.9.0.0/24"]}}]})],
-        "suspect pods west",
+        "failed policy west",
         "shop/ingress drops connections from the east-west gateway",
     ),
     "into the waypoint": (
         [],
         [GUARDED, *WAYPOINT, NEIGHBOURS_IN],
-        "suspect waypoint west",
+        "failed policy west",
         "shop/ingress drops connections from the east-west gateway to port 15008 of shop/gate-0",
     ),
 }
@@ -150,7 +152,7 @@ def test_explain_and_the_status_name_the_policy_and_print_one_that_opens_the_way
 
 
 def test_one_run_shows_all_closed_ways_and_counts_each_call_once():
-    explanation = mesh_of([CLUSTER_OUT], [NEIGHBOURS_IN]).explain(NAME)
+    explanation = mesh_of([CLUSTER_OUT], [GAPS, NEIGHBOURS_IN]).explain(NAME)
     assert [(step.cluster, step.share) for step in explanation.steps if step.manifest] == [
         ("east", 1),
         ("west", 0),
@@ -206,7 +208,7 @@ def test_peers_are_asked_to_probe_a_service_that_a_policy_closes():
 
 def test_on_a_flat_network_selectors_do_not_match_the_pods_of_a_peer():
     flat = {"networks": {"east": "flat", "west": "flat"}}
-    mesh = mesh_of([CLUSTER_OUT], [NEIGHBOURS_IN], **flat)
+    mesh = mesh_of([CLUSTER_OUT], [GAPS, NEIGHBOURS_IN], **flat)
     out, into = (yaml.safe_load(step.manifest) for step in mesh.explain(NAME).steps if step.manifest)
     only_the_port = [{"ports": [{"port": 15008, "protocol": "TCP"}]}]
     assert out["spec"]["egress"] == into["spec"]["ingress"] == only_the_port, "no Pod keeps its address"
@@ -274,7 +276,7 @@ def fail_probes(mesh):
 
 
 def test_the_policy_is_still_named_once_the_probes_have_failed():
-    last = fail_probes(mesh_of(west=[NEIGHBOURS_IN])).explain(NAME)
+    last = fail_probes(mesh_of(west=[GAPS, NEIGHBOURS_IN])).explain(NAME)
     assert outcome(last) == "failed gateway west"
     avoided = fail_probes(mesh_of([OWN_POD], [NEIGHBOURS_IN])).explain(NAME)
     assert outcome(avoided) == "works"
@@ -293,7 +295,7 @@ def test_an_ip_block_that_may_not_admit_the_gateway_is_named_when_the_probes_fai
 
 def test_probes_that_fail_at_a_closed_waypoint_do_not_speak_for_a_call_that_goes_past_it():
     closed = wall("Ingress", podSelector={"matchLabels": {"app": "gate"}})
-    mesh = mesh_of([GUARDED, *WAYPOINT], [GUARDED, *WAYPOINT, closed])
+    mesh = mesh_of([GUARDED, *WAYPOINT], [GAPS, GUARDED, *WAYPOINT, closed])
     mesh.link_back("west")
     mesh.clusters["east"].pull("west", mesh.clusters["west"])
     assert outcome(fail_probes(mesh).explain(NAME)) == "works"

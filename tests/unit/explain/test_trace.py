@@ -11,6 +11,7 @@ from peerd.explain.view import View
 from peerd.model.changes import ProbeChange
 from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.routing import Health, Probed, ProbedAddress
 from tests.support.builders.kube_objects import kube_object, namespace, pod, service
 from tests.support.rigs.explained import CLIENT, GLOBAL, NAME, SCOPE, Mesh, changed, in_west, outcome, server
@@ -234,15 +235,18 @@ def test_without_contexts_knowledge_ends_at_the_gateway():
 
 
 def test_what_cannot_be_judged_is_named_and_not_guessed():
-    explanation = in_west(server(), REVIEWS, policy(source(ipBlocks=["10.0.0.1"]))).explain(NAME)
+    by_address = policy(source(ipBlocks=["10.0.0.1"]))
+    assert outcome(in_west(server(), REVIEWS, by_address).explain(NAME)) == "failed policy west"
+    accepted = service("reviews", GLOBAL, annotations={"peering.peerd.io/policy-gaps": "allow"})
+    explanation = in_west(server(), accepted, by_address).explain(NAME)
     assert outcome(explanation) == "unknown policy west"
     assert "that of west's gateway" in explanation.verdict
 
 
 @pytest.mark.parametrize(
-    ("objects", "words"), [([GUARDED], "does not exist"), ([REVIEWS, FOR_WAYPOINT], "nothing enforces")]
+    ("objects", "words"),
+    [([GUARDED], "does not exist"), ([REVIEWS, FOR_WAYPOINT], "so the ztunnels of the Pods do")],
 )
-@pytest.mark.provokes("PolicyWithoutWaypoint")
 def test_a_missing_waypoint_is_a_warning(objects, words):
     explanation = in_west(server(), *objects).explain(NAME)
     assert outcome(explanation) == "works"
@@ -393,9 +397,25 @@ def test_the_report_of_a_call_that_fails_in_one_of_two_clusters():
     assert (tree["success"], tree["cause"]["hop"], tree["cause"]["share"]) == (False, "policy", 0.25)
 
 
+@pytest.mark.provokes("PolicyWithoutWaypoint")
+def test_with_an_istiod_nothing_enforces_a_policy_for_a_missing_waypoint():
+    mesh = Mesh(mode=RunMode.ADDON, east=[CLIENT], west=[server(), REVIEWS, FOR_WAYPOINT])
+    assert any("nothing enforces" in step.text for step in mesh.explain(NAME).steps)
+
+
+def test_a_peer_that_lacks_a_policy_is_named_with_the_policy_and_the_fix():
+    deny = policy(source(namespaces=["lab"]), action="DENY")
+    for is_ready, result in ((True, "warning"), (False, "failed")):
+        own = [REVIEWS, server(ip="10.0.0.2", ready=is_ready), deny]
+        steps = in_west(REVIEWS, server(), east=own).explain(NAME).steps
+        (step,) = (each for each in steps if "not guarded by AuthorizationPolicy shop/rules" in each.text)
+        assert (step.result, "may-differ" in step.fix) == (result, True)
+
+
 def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
     def explained(weights, *objects, **options):
-        steered = service("reviews", GLOBAL, annotations={"peering.peerd.io/weights": weights})
+        notes = {"peering.peerd.io/weights": weights, "peering.peerd.io/may-differ": "authorization"}
+        steered = service("reviews", GLOBAL, annotations=notes)
         return in_west(REVIEWS, server(), east=[steered, server(ip="10.0.0.2"), *objects]).explain(
             NAME, **options
         )

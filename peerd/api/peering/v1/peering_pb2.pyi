@@ -220,7 +220,7 @@ class OutlineRule(_message.Message):
     def __init__(self, table: _Optional[int] = ..., port: _Optional[int] = ..., conditions: _Optional[_Iterable[int]] = ..., scope: _Optional[int] = ..., effect: _Optional[int] = ..., backends: _Optional[_Iterable[int]] = ..., to_service: _Optional[bool] = ..., stays: _Optional[bool] = ..., own_weights: _Optional[bool] = ...) -> None: ...
 
 class Enforcement(_message.Message):
-    __slots__ = ("service", "policies", "settings", "http_ports", "tcp_ports", "closed_ports", "local_only", "allows_gaps", "changes", "reads", "reads_locally", "foreign_waypoints")
+    __slots__ = ("service", "policies", "settings", "http_ports", "tcp_ports", "closed_ports", "local_only", "allows_gaps", "changes", "reads", "reads_locally", "foreign_waypoints", "rules", "all_settings")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     POLICIES_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -233,6 +233,8 @@ class Enforcement(_message.Message):
     READS_FIELD_NUMBER: _ClassVar[int]
     READS_LOCALLY_FIELD_NUMBER: _ClassVar[int]
     FOREIGN_WAYPOINTS_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
+    ALL_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     service: int
     policies: int
     settings: int
@@ -245,10 +247,22 @@ class Enforcement(_message.Message):
     reads: int
     reads_locally: int
     foreign_waypoints: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, service: _Optional[int] = ..., policies: _Optional[int] = ..., settings: _Optional[int] = ..., http_ports: _Optional[_Iterable[int]] = ..., tcp_ports: _Optional[_Iterable[int]] = ..., closed_ports: _Optional[_Iterable[int]] = ..., local_only: _Optional[bool] = ..., allows_gaps: _Optional[bool] = ..., changes: _Optional[int] = ..., reads: _Optional[int] = ..., reads_locally: _Optional[int] = ..., foreign_waypoints: _Optional[_Iterable[str]] = ...) -> None: ...
+    rules: _containers.RepeatedCompositeFieldContainer[WaypointRuleSet]
+    all_settings: int
+    def __init__(self, service: _Optional[int] = ..., policies: _Optional[int] = ..., settings: _Optional[int] = ..., http_ports: _Optional[_Iterable[int]] = ..., tcp_ports: _Optional[_Iterable[int]] = ..., closed_ports: _Optional[_Iterable[int]] = ..., local_only: _Optional[bool] = ..., allows_gaps: _Optional[bool] = ..., changes: _Optional[int] = ..., reads: _Optional[int] = ..., reads_locally: _Optional[int] = ..., foreign_waypoints: _Optional[_Iterable[str]] = ..., rules: _Optional[_Iterable[_Union[WaypointRuleSet, _Mapping]]] = ..., all_settings: _Optional[int] = ...) -> None: ...
+
+class WaypointRuleSet(_message.Message):
+    __slots__ = ("refusals", "admissions", "others")
+    REFUSALS_FIELD_NUMBER: _ClassVar[int]
+    ADMISSIONS_FIELD_NUMBER: _ClassVar[int]
+    OTHERS_FIELD_NUMBER: _ClassVar[int]
+    refusals: _containers.RepeatedScalarFieldContainer[int]
+    admissions: _containers.RepeatedScalarFieldContainer[int]
+    others: int
+    def __init__(self, refusals: _Optional[_Iterable[int]] = ..., admissions: _Optional[_Iterable[int]] = ..., others: _Optional[int] = ...) -> None: ...
 
 class Policies(_message.Message):
-    __slots__ = ("scheme", "authorization", "authentication", "selectors", "unlisted", "at_waypoint", "in_namespace", "may_differ")
+    __slots__ = ("scheme", "authorization", "authentication", "selectors", "unlisted", "at_waypoint", "in_namespace", "may_differ", "pods")
     SCHEME_FIELD_NUMBER: _ClassVar[int]
     AUTHORIZATION_FIELD_NUMBER: _ClassVar[int]
     AUTHENTICATION_FIELD_NUMBER: _ClassVar[int]
@@ -257,6 +271,7 @@ class Policies(_message.Message):
     AT_WAYPOINT_FIELD_NUMBER: _ClassVar[int]
     IN_NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     MAY_DIFFER_FIELD_NUMBER: _ClassVar[int]
+    PODS_FIELD_NUMBER: _ClassVar[int]
     scheme: int
     authorization: Digest
     authentication: Digest
@@ -265,7 +280,20 @@ class Policies(_message.Message):
     at_waypoint: Digest
     in_namespace: bool
     may_differ: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, scheme: _Optional[int] = ..., authorization: _Optional[_Union[Digest, _Mapping]] = ..., authentication: _Optional[_Union[Digest, _Mapping]] = ..., selectors: _Optional[_Iterable[_Union[SelectorDigest, _Mapping]]] = ..., unlisted: _Optional[_Union[Digest, _Mapping]] = ..., at_waypoint: _Optional[_Union[Digest, _Mapping]] = ..., in_namespace: _Optional[bool] = ..., may_differ: _Optional[_Iterable[str]] = ...) -> None: ...
+    pods: PodRules
+    def __init__(self, scheme: _Optional[int] = ..., authorization: _Optional[_Union[Digest, _Mapping]] = ..., authentication: _Optional[_Union[Digest, _Mapping]] = ..., selectors: _Optional[_Iterable[_Union[SelectorDigest, _Mapping]]] = ..., unlisted: _Optional[_Union[Digest, _Mapping]] = ..., at_waypoint: _Optional[_Union[Digest, _Mapping]] = ..., in_namespace: _Optional[bool] = ..., may_differ: _Optional[_Iterable[str]] = ..., pods: _Optional[_Union[PodRules, _Mapping]] = ...) -> None: ...
+
+class PodRules(_message.Message):
+    __slots__ = ("on_all", "on_some", "on_none", "is_isolated")
+    ON_ALL_FIELD_NUMBER: _ClassVar[int]
+    ON_SOME_FIELD_NUMBER: _ClassVar[int]
+    ON_NONE_FIELD_NUMBER: _ClassVar[int]
+    IS_ISOLATED_FIELD_NUMBER: _ClassVar[int]
+    on_all: _containers.RepeatedScalarFieldContainer[int]
+    on_some: _containers.RepeatedScalarFieldContainer[int]
+    on_none: _containers.RepeatedScalarFieldContainer[int]
+    is_isolated: bool
+    def __init__(self, on_all: _Optional[_Iterable[int]] = ..., on_some: _Optional[_Iterable[int]] = ..., on_none: _Optional[_Iterable[int]] = ..., is_isolated: _Optional[bool] = ...) -> None: ...
 
 class SelectorDigest(_message.Message):
     __slots__ = ("labels", "authorization", "authentication", "within")
@@ -342,7 +370,7 @@ class Segment(_message.Message):
     def __init__(self, name: _Optional[str] = ..., domain: _Optional[str] = ...) -> None: ...
 
 class PeerInfo(_message.Message):
-    __slots__ = ("cluster", "network", "trust_domain", "lineage", "segment", "segment_domain", "addresses", "gateway_service_account", "gateway_namespace", "capabilities", "version", "draining", "sidecar_port", "trust", "links", "internal_addresses")
+    __slots__ = ("cluster", "network", "trust_domain", "lineage", "segment", "segment_domain", "addresses", "gateway_service_account", "gateway_namespace", "capabilities", "version", "draining", "sidecar_port", "trust", "links", "internal_addresses", "unknown_ca")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     NETWORK_FIELD_NUMBER: _ClassVar[int]
     TRUST_DOMAIN_FIELD_NUMBER: _ClassVar[int]
@@ -359,6 +387,7 @@ class PeerInfo(_message.Message):
     TRUST_FIELD_NUMBER: _ClassVar[int]
     LINKS_FIELD_NUMBER: _ClassVar[int]
     INTERNAL_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_CA_FIELD_NUMBER: _ClassVar[int]
     cluster: str
     network: str
     trust_domain: str
@@ -375,7 +404,8 @@ class PeerInfo(_message.Message):
     trust: Trust
     links: int
     internal_addresses: _containers.RepeatedCompositeFieldContainer[DataPlaneAddress]
-    def __init__(self, cluster: _Optional[str] = ..., network: _Optional[str] = ..., trust_domain: _Optional[str] = ..., lineage: _Optional[str] = ..., segment: _Optional[str] = ..., segment_domain: _Optional[str] = ..., addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ..., gateway_service_account: _Optional[str] = ..., gateway_namespace: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ..., version: _Optional[str] = ..., draining: _Optional[int] = ..., sidecar_port: _Optional[int] = ..., trust: _Optional[_Union[Trust, _Mapping]] = ..., links: _Optional[int] = ..., internal_addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ...) -> None: ...
+    unknown_ca: str
+    def __init__(self, cluster: _Optional[str] = ..., network: _Optional[str] = ..., trust_domain: _Optional[str] = ..., lineage: _Optional[str] = ..., segment: _Optional[str] = ..., segment_domain: _Optional[str] = ..., addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ..., gateway_service_account: _Optional[str] = ..., gateway_namespace: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ..., version: _Optional[str] = ..., draining: _Optional[int] = ..., sidecar_port: _Optional[int] = ..., trust: _Optional[_Union[Trust, _Mapping]] = ..., links: _Optional[int] = ..., internal_addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ..., unknown_ca: _Optional[str] = ...) -> None: ...
 
 class Trust(_message.Message):
     __slots__ = ("roots", "issuer", "issuer_since", "lifetime", "behind", "listed", "signs", "standalone")

@@ -1,0 +1,233 @@
+"""Compares what the Pods of a service refuse here with what they refuse in a peer.
+
+Only DENY rules count, and whether there is any ALLOW policy or NetworkPolicy. Whom these admit is up to the
+owner in each cluster. A rule that selects only some Pods, such as one version, also counts in a cluster that
+has the policy but no such Pod. So the clusters may be at different steps of a rollout.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from peerd.derive.differences.groups import Groups
+from peerd.derive.exports.closed_pods import ClosedPods
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.pod_facts import PodShape
+from peerd.derive.local.services import ServiceInfo
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.policy.conditions import ALLOW, DENY, action_of, conditions_of
+from peerd.derive.policy.normal_forms import hash_of
+from peerd.derive.policy.single_rules import OF_CALLER, single_rules
+from peerd.derive.policy.targets import is_dry_run, scope_of
+from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
+from peerd.derive.problems import some_of
+from peerd.limits import COMPARED_RULES, hit
+from peerd.model.authorization import PolicyScope
+from peerd.model.differences import ANY_ALLOW, EXCUSES, NO_RULES, Aspect, PodRules, PolicyDigests
+from peerd.model.federation import FederatedService
+from peerd.model.keys import MAY_DIFFER
+from peerd.model.kube.istio import AuthorizationPolicy
+from peerd.model.record import Record, shared
+
+
+class _Policy(Record, frozen=True):
+    """What one AuthorizationPolicy refuses."""
+
+    name: str
+    rules: frozenset[int]
+    names_callers: bool
+    scope: str | None  # the namespace to whose Pods it applies, or "" for the mesh; None if it selects some
+
+
+class _OwnRules(Record, frozen=True):
+    """The rules of a local service. Without Pods, they are those of a Pod with the labels of its selector."""
+
+    key: str  # the resource name of its ordinary name
+    where: str
+    has_pods: bool  # or machines, ready or not
+    is_shared: bool
+    has_waypoint: bool
+    rules: PodRules
+    policies: tuple[_Policy, ...]
+    network_policies: tuple[str, ...]  # those that keep it local
+
+
+class Mismatch(NamedTuple):
+    """Either a peer lacks rules of our `policies`, or it has rules that we lack."""
+
+    where: str  # our service
+    policies: str
+
+    @property
+    def is_stricter(self) -> bool:
+        return not self.policies
+
+
+class PodPolicies:
+    """Finds the rules of our Pods for their summary, and compares them with those of an import."""
+
+    def __init__(self, engine: Engine, given: GivenWorkloads, groups: Groups, closed: ClosedPods) -> None:
+        self._given, self._groups, self._closed = given, groups, closed
+        self._policies = engine.derive("rules by policy", given.inputs.authorizations, self._read)
+        self._general = engine.index(
+            "rules for all Pods", self._policies, lambda _key, to: () if to.scope is None else (to.scope,)
+        )
+        shapes = engine.distinct(
+            "shapes of pending Pods", (given.inputs.pending_pods,), lambda shape: [shape]
+        )
+        pending = engine.derive_many("policies of pending Pods", shapes, self._of_pending)
+        self._pending = engine.index("pending Pods by service", pending, lambda key, _policies: key[:1])
+        self._own = engine.memo("rules of our Pods", self._of_service)
+
+    def announced(self, ctx: Context, service: str) -> PodRules:
+        """Return what peers are told about the Pods of `<namespace>/<name>`."""
+        own = ctx.ask(self._own, service) if self._closed.has_policies(ctx) else ()
+        return own[0].rules if own else NO_RULES
+
+    def mismatch(self, ctx: Context, to: Import, key: str) -> Mismatch | None:
+        """Return how a peer's Pods would judge the calls to the hostname *key* otherwise than ours.
+
+        The name of one cluster or Pod never led to our Pods, and another segment's means another service.
+        """
+        service, told = to.service, to.service.policies
+        if told is None or Aspect.AUTHORIZATION in told.may_differ:
+            return None
+        theirs = _rules_of(service, told)
+        if theirs is None or not (theirs.used or self._closed.has_policies(ctx)):
+            return None
+        for own in () if is_narrow(service.name) else ctx.ask(self._own, service.resource_name):
+            if not own.has_pods or not (key == own.key or (own.is_shared and to.origin.same_names)):
+                continue
+            missing = _missing(own, service, theirs)
+            names = [f"AuthorizationPolicy {some_of(missing)}"] if missing else []
+            if own.network_policies and told.pods and not theirs.is_isolated:
+                names.append(f"NetworkPolicy {some_of(own.network_policies)}")
+            if (names or own.rules.lacks(theirs)) and not self._is_meant(ctx, own.key):
+                return Mismatch(own.where, " and ".join(names))
+        return None
+
+    def are_missing(self, ctx: Context, to: Import, key: str) -> bool:
+        """Return whether a call to the hostname *key* could skip one of our policies in a peer."""
+        mismatch = self.mismatch(ctx, to, key)
+        return mismatch is not None and not mismatch.is_stricter
+
+    def _is_meant(self, ctx: Context, key: str) -> bool:
+        given = self._given
+        info = ctx.get(given.hostnames.table, key)
+        metadata = given.global_services.protections.metadata_of(ctx, info) if info else None
+        words = MAY_DIFFER.read(metadata, ctx.get(given.inputs.namespaces, key.partition("/")[0]))
+        return any(Aspect.AUTHORIZATION in EXCUSES[word] for word in words)
+
+    def _read(self, ctx: Context, key: str, policy: AuthorizationPolicy) -> _Policy | None:
+        given, meta, action = self._given, policy.metadata, action_of(policy)
+        is_strict = given.settings.lacks_istiod
+        if is_dry_run(policy) or not given.policies.is_ours(ctx, meta.namespace, meta.labels):
+            return None
+        if not (action in {ALLOW, DENY} or (is_strict and action == "CUSTOM")):
+            return None
+        mesh, rules = given.mesh.of(ctx), {ANY_ALLOW}
+        if action != ALLOW:
+            names = given.policies.domains(ctx).names  # with an istiod, all clusters have the first
+            domains = names if is_strict else names[:1]
+            rules = {rule for to in domains for rule in single_rules(policy, (*names, DEFAULT_DOMAIN), to)}
+        scopes = {PolicyScope.GLOBAL: "", PolicyScope.NAMESPACE: meta.namespace}
+        scope = None if policy.spec.references else scopes.get(scope_of(policy, mesh.config.root_namespace))
+        callers = (to for to in conditions_of(policy) if to.attribute in OF_CALLER and to.values != ("*",))
+        return _Policy(key, frozenset(rules), any(True for _ in callers), scope)
+
+    def _of_service(self, ctx: Context, service: str) -> tuple[_OwnRules, ...]:
+        """Return one record, or none if we have no service `<namespace>/<name>`."""
+        given, names, (namespace, name) = self._given, self._given.global_services, service.split("/", 1)
+        scoped = ctx.get(names.scoped, service)
+        ordinary = f"{namespace}/{names.local_host(name, namespace)}"
+        info = scoped.info if scoped else ctx.get(given.hostnames.table, ordinary)
+        if info is None:
+            return ()
+        selecting = self._selecting(ctx, info)
+        general = (*ctx.find(self._general, namespace), *ctx.find(self._general, ""))
+        targeting = given.policies.in_place_of_waypoint(ctx, info.key)
+        pods = [
+            [*general, *self._named(ctx, (*listed, *targeting))]
+            for listed in selecting or [given.policies.listed(ctx, namespace, info.selector)]
+        ]
+        of_pods = [_rules(policies) for policies in pods]
+        on_all, used = frozenset.intersection(*of_pods), frozenset[int]().union(*of_pods)
+        rules = PodRules(
+            _listed(on_all),
+            _listed(used - on_all),
+            _listed(_rules(self._perhaps(ctx, info)) - used),
+            self._closed.is_isolated(ctx, info),
+        )
+        walls = self._closed.stays_local(ctx, info)
+        if walls and names.protections.allows_gaps(ctx, info):
+            walls = []
+        own = _OwnRules(
+            info.key,
+            info.where,
+            bool(selecting),
+            scoped is not None and scoped.definition is not None,
+            info.service.has_waypoint,
+            shared(rules),
+            tuple({each.name: each for policies in pods for each in policies}.values()),
+            tuple(sorted({str(policy.key) for policy in walls})),
+        )
+        return (own,)
+
+    def _selecting(self, ctx: Context, info: ServiceInfo) -> list[tuple[str, ...]]:
+        """Return the policies that select each kind of a service's Pods, also before they have an address."""
+        selecting = set(ctx.find(self._pending, info.key))
+        for kind in ctx.find(self._given.kinds.kinds, info.key):
+            if kind.entry.ports and (kind.has_ztunnel or kind.has_sidecar or kind.is_machine):
+                selecting.add(kind.policies)
+        return sorted(selecting)
+
+    def _of_pending(
+        self, ctx: Context, _key: PodShape, shape: PodShape
+    ) -> dict[tuple[str, PodShape], tuple[str, ...]]:
+        if not self._closed.has_policies(ctx):
+            return {}
+        pod = ctx.ask(self._given.endpoints.pod, shape)
+        return {(entry.service, shape): pod.policies for entry in pod.services if entry.ports}
+
+    def _perhaps(self, ctx: Context, info: ServiceInfo) -> list[_Policy]:
+        """Return the policies that would select a Pod of a service if it had further labels."""
+        groups = self._groups.perhaps(ctx, info.object.namespace, info.selector) or ()
+        members = (each for group in groups for each in ctx.find(self._groups.members, group.place))
+        return self._named(ctx, (each.object.partition("/")[2] for each in members if each.rules))
+
+    def _named(self, ctx: Context, names: Iterable[str]) -> list[_Policy]:
+        return [policy for name in names if (policy := ctx.get(self._policies, name))]
+
+
+def _rules(policies: Sequence[_Policy]) -> frozenset[int]:
+    return frozenset[int]().union(*(each.rules for each in policies))
+
+
+def _listed(rules: frozenset[int]) -> tuple[int, ...]:
+    """Return *rules* for a summary. If they are too many, one digest stands for the DENY rules."""
+    if len(rules) > COMPARED_RULES.value:
+        hit(COMPARED_RULES)
+        rules = rules & {ANY_ALLOW} | {hash_of(sorted(rules - {ANY_ALLOW}))}
+    return tuple(sorted(rules))
+
+
+def _rules_of(service: FederatedService, told: PolicyDigests) -> PodRules | None:
+    """Return the rules of a peer's Pods, if it has told them. Release 0.12.0 tells only that it has none."""
+    if told.pods is not None:
+        return told.pods
+    return None if told.has_authorization or service.protection.waypoint_digest else NO_RULES
+
+
+def _missing(own: _OwnRules, service: FederatedService, theirs: PodRules) -> list[str]:
+    """Return our policies that a call would skip in a peer."""
+    missing = theirs.lacks(own.rules)
+    if service.waypoint and not own.has_waypoint:
+        # Its Pods see only its waypoint, so that must judge the callers.
+        missing |= _rules([each for each in own.policies if each.names_callers])
+        for at_waypoint in service.protection.enforced.rules[:1]:
+            missing -= set(at_waypoint.refusals)
+    if not missing:
+        return []
+    concerned = [each.name for each in own.policies if not missing.isdisjoint(each.rules)]
+    return concerned or [each.name for each in own.policies]

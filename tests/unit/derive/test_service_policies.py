@@ -1,0 +1,128 @@
+"""Without an istiod, ztunnels refuse all that a policy for an Envoy could refuse, and little else."""
+
+import pytest
+
+from peerd.limits import COMPARED_RULES
+from peerd.model.mode import RunMode
+from tests.support.builders.attached import TO_CLASS, TO_SERVICE, TO_WAYPOINT, waypoint
+from tests.support.oracles.ztunnel_admission import Caller, lets_in
+from tests.support.rigs.clusters import Cluster, gone, pod, put_all, service, system
+from tests.support.rigs.compared import policy
+
+WEB, ADMIN = (
+    {"name": "http", "port": 80, "targetPort": 8080},
+    {"name": "admin", "port": 81, "targetPort": 8081},
+)
+METRICS, EVERYBODY = 9090, {"lab", "friend", "shop", ""}
+PATH = {"to": [{"operation": {"paths": ["/admin"]}}]}
+PODS, TARGET = {"labels": {"app": "reviews"}}, {"targetRefs": [TO_SERVICE]}
+BOUND = service("reviews", {"istio.io/use-waypoint": "wp"}, ports=(WEB, ADMIN))
+
+
+def of(*namespaces, **more):
+    return {"from": [{"source": {"namespaces": list(namespaces), **more}}]}
+
+
+def on(port, field="ports"):
+    return {"to": [{"operation": {field: [str(port)]}}]}
+
+
+def deny(*rules, **options):
+    return policy("deny", *rules, action="DENY", **options)
+
+
+def east(*objects, mode=RunMode.STANDALONE):
+    own = service("reviews", ports=(WEB, ADMIN)), pod("reviews-1", "reviews", "10.1.0.1")
+    return Cluster("east", [system("east"), *own, *objects], mode=mode)
+
+
+def refused(cluster, port=8080, callers=EVERYBODY):
+    """Return the namespaces whose connections the Pod refuses. The empty one calls in plain text."""
+    (workload,) = cluster.workloads_of("shop/reviews.shop.svc.cluster.local")
+    calls = {name: Caller(name and "cluster.local", name, "default", port=port) for name in callers}
+    return {name for name, call in calls.items() if not lets_in(workload, cluster.policies, call)}
+
+
+NOBODY, LAB, STRANGERS = set(), {"lab"}, EVERYBODY - {"friend"}
+CASES = {  # who is refused on the ports 8080, 8081 and 9090
+    "a path for one caller": ([deny(of("lab") | PATH, **PODS)], LAB, LAB, LAB),
+    "a path for all": ([deny(PATH, **PODS)], EVERYBODY, EVERYBODY, EVERYBODY),
+    "a claim": (
+        [deny(of("lab") | {"when": [{"key": "request.auth.claims[a]", "values": ["b"]}]})],
+        LAB,
+        LAB,
+        LAB,
+    ),
+    "an authorizer": (
+        [policy("p", on(8081), action="CUSTOM", provider={"name": "opa"})],
+        NOBODY,
+        EVERYBODY,
+        NOBODY,
+    ),
+    "a DENY for the Service": ([deny(of("lab") | PATH, **TARGET)], LAB, LAB, NOBODY),
+    "a DENY for its port": ([deny(of("lab") | on(81), **TARGET)], NOBODY, LAB, NOBODY),
+    "a DENY for its other ports": ([deny(of("lab") | on(81, "notPorts"), **TARGET)], LAB, NOBODY, NOBODY),
+    "an ALLOW for the Service": ([policy("p", of("friend"), **TARGET)], STRANGERS, STRANGERS, NOBODY),
+    "an ALLOW without rules": ([policy("p", **TARGET)], EVERYBODY, EVERYBODY, NOBODY),
+    "two ALLOWs": (
+        [policy("p", of("friend"), **TARGET), policy("q", on(80), **TARGET)],
+        NOBODY,
+        STRANGERS,
+        NOBODY,
+    ),
+    "an exception": (
+        [policy("p", of("*", notNamespaces=["lab"]), **TARGET)],
+        {"lab", ""},
+        {"lab", ""},
+        NOBODY,
+    ),
+    "beside an ALLOW for the Pods": (
+        [policy("p", of("friend", "lab"), **TARGET), policy("q", of("friend", "shop"), **PODS)],
+        STRANGERS,
+        STRANGERS,
+        {"lab", ""},
+    ),
+    "a missing waypoint": ([BOUND, deny(of("lab"), targetRefs=[TO_WAYPOINT])], LAB, LAB, NOBODY),
+    "its class": (
+        [BOUND, deny(of("lab"), targetRefs=[TO_CLASS], namespace="istio-system")],
+        LAB,
+        LAB,
+        NOBODY,
+    ),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+@pytest.mark.provokes("PolicyMadeStricter")
+def test_a_policy_for_an_envoy_counts_on_the_strict_side(case):
+    objects, *expected = CASES[case]
+    cluster = east(*objects)
+    assert [refused(cluster, port) for port in (8080, 8081, METRICS)] == expected
+    codes = {each.code for each in cluster.diagnostics.values()}
+    assert "PolicyMadeStricter" in codes
+    assert "PolicyWithoutProxy" not in codes
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        [deny(of("lab") | PATH, annotations={"istio.io/dry-run": "true"}, **TARGET)],
+        [policy("p", of("lab"), action="AUDIT", **TARGET)],
+        [deny(of("lab"), targetRefs=[TO_WAYPOINT])],
+        [deny(of("lab"), **TARGET), BOUND, *put_all(*waypoint())],
+        [deny(of("lab"), **TARGET), gone("AuthorizationPolicy", "shop", "deny")],
+        [service("reviews", namespace="istio-system"), deny(of("lab"), namespace="istio-system", **TARGET)],
+    ],
+    ids=["a dry run", "an audit", "an unused waypoint", "a running waypoint", "deleted", "another namespace"],
+)
+def test_other_policies_do_not_reach_the_pods(objects):
+    assert not refused(east(*objects))
+
+
+def test_with_an_istiod_the_rules_stay_as_istiod_writes_them():
+    assert not refused(east(deny(of("lab") | PATH, **PODS), policy("p", **TARGET), mode=RunMode.ADDON))
+
+
+def test_allow_rules_over_the_limit_admit_nobody():
+    names = [f"team-{n}" for n in range(COMPARED_RULES.value + 1)]
+    assert refused(east(policy("p", *map(of, names), **TARGET)), callers=names) == {names[-1]}
