@@ -124,9 +124,8 @@ def _shapes(pod: PodFacts) -> Iterable[PodShape]:
 
 def _owners(workload: Workload) -> Iterable[Owner]:
     name, why = workload.workload_name or workload.name, _why(workload)
-    return [
-        Owner(entry.service, name, why) for entry in workload.services if not takes_names(workload, entry)
-    ]
+    called = (entry for entry in workload.services if entry.ports)  # a Job may lack all named target ports
+    return [Owner(entry.service, name, why) for entry in called if not takes_names(workload, entry)]
 
 
 def _why(workload: Workload) -> Outsider:

@@ -154,6 +154,26 @@ def test_the_advice_fits_the_endpoint(objects, fix):
     assert ("dataplane-mode=ambient" in problem.fix) is fix.startswith("label the namespace")
 
 
+@pytest.mark.parametrize("mode", [RunMode.ADDON, RunMode.STANDALONE])
+@pytest.mark.parametrize(
+    "outsider",
+    [
+        {"metadata": OPTED_OUT},
+        {"spec": {"hostNetwork": True}},
+        {"metadata": {"labels": {"app": "reviews", "security.istio.io/tlsMode": "istio"}}},
+        {},
+    ],
+    ids=["opted out", "on the host's network", "with a sidecar", "not captured"],
+)
+def test_a_pod_outside_the_mesh_is_an_obstacle_only_if_it_has_a_port_of_the_service(mode, outsider):
+    named = service("reviews", GLOBAL, ports=[{"name": "http", "port": 80, "targetPort": "http"}])
+    server = pod("server", "reviews", "10.5.0.2", ports={"http": 8080})
+    cluster = east(named, server, changed_pod(name="job", ambient=False, **outsider), mode=mode)
+    assert causes(cluster) == []
+    cluster.apply([changed_pod(name="job", ambient=False, ports={"http": 8080}, **outsider)])
+    assert len(causes(cluster)) == 1
+
+
 def test_with_an_istiod_a_waypoint_is_advised():
     cluster = east(REVIEWS, sidecar("a", "reviews", "10.5.0.1"), mode=RunMode.ADDON)
     assert "use ambient, or put a waypoint" in obstacles(cluster)[0].fix
