@@ -3,6 +3,9 @@
 A failed check takes ten attempts, and in a large mesh the share is one attempt in several seconds. With one
 account for the whole gateway, a namespace with crashing Pods would keep all others waiting. So each
 namespace owes its own attempts, and the share pays off all debts evenly.
+
+Debts can take minutes, and a repaired service must not wait for them. So a service that has lost its calls
+still gets a *recheck* of one attempt, at the pace of the share, or at half of that while they fail.
 """
 
 from math import inf
@@ -22,6 +25,7 @@ class GatewayShare:
 
     def __init__(self) -> None:
         self.checked_at = -inf  # when the last check of a single service began
+        self.recheck_at = -inf  # when the next recheck may begin
         self._owed: dict[str, float] = {}
         self._paid_at = -inf
 

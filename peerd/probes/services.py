@@ -60,6 +60,11 @@ class Target(msgspec.Struct, eq=False, gc=False):
     def is_suspect(self) -> bool:
         return self.service is not None and self.service.is_suspect
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether its own checks have failed, and it is not stable again yet."""
+        return self.checks is not None and self.checks.health is not Health.GOOD
+
     def is_new(self, now: float) -> bool:
         """Whether its silence proves nothing yet."""
         return not self.answered and now < self.known_at
@@ -205,7 +210,7 @@ class FairQueue:
                 del self._groups[group]
 
     def take(
-        self, is_open: Callable[[Group], bool], has_room: Callable[[Group, str], bool]
+        self, is_open: Callable[[Group], bool], has_room: Callable[[Group, Target], bool]
     ) -> tuple[Group, Target] | None:
         """Return the next service, or None if the next few groups and namespaces have no room for a check."""
         for group in list(islice(self._groups, _SKIPPED)):
@@ -213,8 +218,7 @@ class FairQueue:
             namespaces = self._groups[group]
             for namespace in list(islice(namespaces, _SKIPPED)) if is_open(group) else ():
                 waiting = namespaces[namespace] = namespaces.pop(namespace)
-                if has_room(group, namespace):
-                    target = waiting[0]
+                if has_room(group, target := waiting[0]):
                     self.discard(group, target)
                     return group, target
         return None

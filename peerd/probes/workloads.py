@@ -256,7 +256,7 @@ class WorkloadProber:
             self._queued.set()
 
     def _queue_for(self, group: Group, target: Target) -> FairQueue:
-        if target.is_suspect or (target.checks is not None and target.checks.health is not Health.GOOD):
+        if target.is_suspect or target.has_failed:
             return self._urgent
         if group.kind.is_direct or not self._results(group.link).known.names_suspects:
             return self._routine
@@ -309,14 +309,14 @@ class WorkloadProber:
             return False
         return bool(link.entrances())
 
-    def _has_room(self, queue: FairQueue, group: Group, namespace: str) -> bool:
+    def _has_room(self, queue: FairQueue, group: Group, target: Target) -> bool:
         if group.kind.is_direct or not group.checks.answers:
             return True
         link = self._results(group.link)
-        has_room = link.share.has_room(self._payer(queue, namespace), self._attempt_seconds(link))
+        has_room = link.share.has_room(self._payer(queue, target.namespace), self._attempt_seconds(link))
         if not has_room:
             hit(GATEWAY_PROBES)
-        return has_room
+        return has_room or (target.has_failed and self._clock.monotonic() >= link.share.recheck_at)
 
     def _payer(self, queue: FairQueue, namespace: str) -> str:
         """Return who owes the attempts of a check. A namespace pays only for its services in trouble."""
@@ -330,15 +330,21 @@ class WorkloadProber:
         began, checks = self._clock.monotonic(), target.checks or Checks()
         check = WorkloadCheck(self._for_services, group, repeat(target))
         self._running[check], is_new = began, target.is_new(began)
-        attempts = 1 if is_new or checks.health is Health.FAILING else ATTEMPTS
-        share = GatewayShare() if group.kind.is_direct else self._results(group.link).share
+        link = self._results(group.link)
+        share, seconds = GatewayShare() if group.kind.is_direct else link.share, self._attempt_seconds(link)
+        if is_recheck := target.has_failed and not share.has_room(payer, seconds):
+            share.recheck_at = began + 2 * seconds
+        attempts = 1 if is_new or is_recheck or checks.health is Health.FAILING else ATTEMPTS
         share.charge(payer, attempts)  # in advance, because many checks may fail at once
         try:
             failure = await check.run(attempts)
         finally:
             del self._running[check]
             share.charge(payer, check.attempts - attempts)
-        if not failure or (check.is_conclusive and not is_new):
+        if is_recheck and not failure:
+            share.recheck_at -= seconds
+        may_be_chance = is_recheck and checks.health is not Health.FAILING  # it may have met the one bad Pod
+        if not failure or (check.is_conclusive and not is_new and not may_be_chance):
             target.checks = checks
             if failure or checks.health is not None:
                 self._record(group, checks, failure, "service_probed", service=target.name)

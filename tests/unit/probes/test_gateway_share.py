@@ -70,3 +70,21 @@ async def test_a_peer_that_cannot_read_its_gateway_is_probed_slowly_but_its_susp
     rig.workloads["shop/s0"] = [REFUSE]
     rig.add_services("shop/s0", is_suspect=True)
     assert await rig.seconds_until(lambda: "shop/s0" in rig.faults) < 5
+
+
+@with_rig
+async def test_repaired_services_do_not_wait_for_the_debts_of_their_failed_checks(rig):
+    broken = [f"team{number}/web" for number in range(15)]
+    await link(rig, names_suspects=True, callers=100)
+    rig.add_services("well/well", *broken)
+    await asyncio.sleep(40)
+    of_the_whole_peer = await tunnels_in(rig, 60)
+    rig.workloads.update(dict.fromkeys(broken, (REFUSE,)))
+    rig.add_services(*broken, is_suspect=True)
+    await asyncio.sleep(30)
+    assert await tunnels_in(rig, 60) - of_the_whole_peer <= 60 * GATEWAY_PROBES.value / 100
+    failing = len(rig.faults)
+    rig.workloads.clear()
+    rig.add_services(*broken)
+    assert await rig.seconds_until(lambda: [*rig.faults.values()].count(Health.FAILING) < failing) < 15
+    assert await rig.seconds_until(lambda: not rig.faults) < 150
