@@ -197,6 +197,29 @@ def test_internal_addresses_replace_the_links_only_node_when_it_dies(mode):
     play(mode, act)
 
 
+@pytest.mark.parametrize("answering", ["internal", "both"])
+def test_new_nodes_inherit_the_kind_of_address_that_works(mode, answering):
+    """All nodes are replaced at once, as those of a gateway with `externalTrafficPolicy: Local` can be."""
+
+    async def act(nodes):
+        west, (old, new) = nodes.world.clusters["west"], (NODES[:2], NODES[2:4])
+        used = INTERNAL if answering == "internal" else {each: each for each in NODES}
+        await nodes.expose(has_two_addresses=True)
+        west.apply(*(objects.gone("Node", "", f"node-{each}") for each in NODES[2:]))
+        nodes.open(*{*INTERNAL.values(), *used.values()})
+        nodes.link(used[NODES[4]])
+        await nodes.world.pass_time(30)
+        nodes.close(used[NODES[4]])  # the link's own node has long gone
+        await nodes.world.pass_time(60)
+        west.apply(*objects.put_all(*(_node(each, {}, True) for each in new)))
+        west.apply(*(objects.gone("Node", "", f"node-{each}") for each in old))
+        await nodes.world.pass_time(1)
+        assert {used[each] for each in new} == nodes.dialled
+        await nodes.expect_no_move(20)
+
+    play(mode, act)
+
+
 def test_no_reserve_is_probed_while_the_usual_nodes_answer(mode):
     async def act(nodes):
         await nodes.expose(has_two_addresses=True)

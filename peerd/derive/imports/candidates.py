@@ -8,6 +8,7 @@ A cluster may announce 64 nodes, and each service gets an endpoint for each addr
 | --- | --- |
 | nothing, or that no address is silent | the usual addresses |
 | that some are silent, while others answer | up to eight that answer, the usual ones first |
+| that only second addresses answer, and those nodes are gone | the second addresses of the new nodes |
 | that all fail | the same as before, because the peer itself is probably down |
 """
 
@@ -20,7 +21,7 @@ from typing import NamedTuple, TypeVar
 import xxhash
 
 from peerd.limits import TOLD_GATEWAYS, TOLD_NODES
-from peerd.model.federation import Answers, DataPlaneAddress, HostPort, PeerInfo
+from peerd.model.federation import DataPlaneAddress, GatewayHistory, HostPort, PeerInfo
 from peerd.model.gateway_history import host_port
 
 _Address = TypeVar("_Address")
@@ -82,7 +83,7 @@ class Choice(NamedTuple):
 def choose(
     info: PeerInfo,
     written: Sequence[DataPlaneAddress],
-    answers: Answers,
+    history: GatewayHistory,
     usable: Callable[[str], bool],
     home: str,
 ) -> Choice:
@@ -98,6 +99,7 @@ def choose(
     internal = list(filter(is_valid, _ranked(info.internal_addresses, home)))
     candidates = _candidates([*usual, *valid[TOLD_GATEWAYS.value :]], internal, written)
 
+    answers = history.data
     places = set(answers.answering)
     answering = sorted((each for at, each in candidates.items() if at in places), key=lambda each: each.kind)
     kinds = {each.kind for each in answering}
@@ -105,6 +107,9 @@ def choose(
         answering = [each for each in answering if each.kind is not _Kind.INTERNAL]
         kinds.discard(_Kind.INTERNAL)
     proven = tuple(each.address for each in answering[: TOLD_GATEWAYS.value])
+    if places and not proven and places.isdisjoint(history.previous):
+        # What answered was never a first address. So new nodes are probably reached only at their second one.
+        proven, kinds = tuple(internal[: TOLD_GATEWAYS.value]), {_Kind.INTERNAL}
     # While any address is silent, a new one probably fails too. So it must answer before it gets calls.
     best = proven if answers.silent and proven else usual
 

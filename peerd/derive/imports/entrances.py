@@ -117,7 +117,7 @@ def find_entrances(
         )
     has_node_ports = PREFERRED_SERVICE_TYPE.read(gateway.metadata) == "NodePort"
     written = _written_nodes(gateway, own, info) if has_node_ports and not automatic else ()
-    choice = choose(info, written, history.data, usable, home)
+    choice = choose(info, written, history, usable, home)
     prefers_announced = has_node_ports or not own
     refused = choice.refused if prefers_announced else ()
     follows = bool(choice.usual) and prefers_announced and (not has_istiod or has_node_ports)
