@@ -73,7 +73,7 @@ test-release: $(STAMP)  ## sign a release with a test key, and read its SBOM; ne
 	PEERD_TEST_RELEASE_IMAGE=$(IMAGE) $(BIN)/pytest tests/e2e/test_signed_release.py
 
 test-browser: $(STAMP)  ## open every view of the dashboard in Chromium, in every state of a peer and a path
-	PEERD_TEST_BROWSER=1 $(BIN)/pytest tests/integration/test_dashboard_states.py
+	PEERD_TEST_BROWSER=1 $(BIN)/pytest tests/integration/test_dashboard_states.py tests/integration/test_dashboard_follows.py
 
 GUIDES := tests/e2e/test_guides.py tests/e2e/test_guides_in_addon.py
 test-guides: $(STAMP) apiserver helm  ## run the guides' commands on two installed clusters; too slow for `make test`

@@ -48,6 +48,7 @@ from peerd.peering.shared_view import OwnView
 from peerd.peering.targets import resolve_host
 from peerd.publish.admitted_clusters import Admitted
 from peerd.publish.allocator import Allocator, DiskAllocator
+from peerd.publish.call_watch import CallWatch
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.sources.base import Source
@@ -102,6 +103,7 @@ class Components:
         self.objects = Intake(self.problems)
         self.inventories, self._source = self._build_inventories(state)
 
+        self.calls = self._build_call_watch()
         self.history = History(parts.clock, config.cluster_id, self.world.served_names)
         self.registry = ConnectionRegistry()
         self.federation = Federation(
@@ -128,6 +130,7 @@ class Components:
             replica=self.instance,
             owner=self.world.own_addresses.owner,
             probe_failover=config.probe_failover,
+            affected=self.calls.affected,
             emit=self.pipeline.submit,
             changed=self._path_changed,
             silenced=self._dead_connections.note_silence if config.mode.has_istiod else None,
@@ -138,7 +141,6 @@ class Components:
             publishing.admitted = lambda: Admitted(
                 self.federation.importers, frozenset(self.world.in_other_segments.values())
             )
-            self.world.served_names.troubles = publishing.troubles
 
         self.identity = Identity(
             config,
@@ -286,6 +288,13 @@ class Components:
         self.federation.follow_members(links.wake)
         return links
 
+    def _build_call_watch(self) -> CallWatch:
+        """With an API server, it starts from the written conditions."""
+        own = self.own_cluster
+        calls = CallWatch(self.config.cluster_id) if own is None else own.publishing.statuses.calls
+        calls.link_changed = self._path_changed
+        return calls
+
     def _path_changed(self, key: ObjectKey) -> None:
         self.history.peer_changed(key, self.federation.table.row(key), self.paths.of(key))
         if self.own_cluster is not None:
@@ -338,6 +347,8 @@ class Components:
         self.gateways.committed(commit)
         if self.own_cluster is not None:
             self.own_cluster.committed(commit)
+        else:
+            self.calls.update(commit.federation, self.parts.clock.time())
         self.history.committed(commit, is_starting=not self._ready.is_set())
         if self.mirrors is not None:
             self.mirrors.committed(commit)

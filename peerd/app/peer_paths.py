@@ -1,7 +1,7 @@
 """Connects the probes of peers with derivation, which steers calls by them, and with the status of links."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from peerd.app.federation import Federation
 from peerd.app.parts import Parts
@@ -27,6 +27,7 @@ class PeerPaths:
         replica: the id of this process.
         owner: returns the local object that owns a given address, or an empty text if there is none.
         probe_failover: whether the results decide where calls go. If not, no workload is probed.
+        affected: how many names the fault of each link affects now.
         emit: gives changes to derivation.
         changed: receives the key of an istio-remote Gateway whenever `facts(key)` may have a new result.
         silenced: is told when open connections to a peer have died, as in `Prober`.
@@ -40,6 +41,7 @@ class PeerPaths:
         replica: str,
         owner: Callable[[bytes], str],
         probe_failover: bool,
+        affected: Mapping[ObjectKey, Affected],
         emit: Callable[[Sequence[Change]], None],
         changed: Callable[[ObjectKey], None],
         silenced: Callable[[ObjectKey, float], None] | None = None,
@@ -52,7 +54,7 @@ class PeerPaths:
         self._changed = changed
         self._network = ""
         self._emitted: dict[ObjectKey, Probed] = {}
-        self.affected: dict[ObjectKey, Affected] = {}
+        self._affected = affected
         self._refusals: dict[ObjectKey, Refusal] = {}
         self._failed_tunnels = FailedTunnels(read_failures, emit)
         resolve = parts.resolve or resolve_host
@@ -81,12 +83,6 @@ class PeerPaths:
             else:
                 self._refusals[ObjectKey.parse(link)] = refusal
             self._changed(ObjectKey.parse(link))
-        for link, affected in commit.affected:
-            if affected is None:
-                del self.affected[ObjectKey.parse(link)]
-            else:
-                self.affected[ObjectKey.parse(link)] = affected
-            self._changed(ObjectKey.parse(link))
 
     async def run(self, tls: TlsSource) -> None:
         """Probe until cancelled. The probes use our control plane's certificate."""
@@ -104,7 +100,7 @@ class PeerPaths:
             facts = PathFacts(
                 Path.RENEWING if refusal.reason is Reason.RENEWING else Path.UNTRUSTED, str(refusal)
             )
-        return with_affected(facts, self.affected.get(key, Affected()))
+        return with_affected(facts, self._affected.get(key, Affected()))
 
     def slow_links(self) -> frozenset[str]:
         return self._prober.slow_links()
@@ -119,7 +115,7 @@ class PeerPaths:
         return self._prober.results(key).quality()
 
     def of(self, key: ObjectKey) -> Paths:
-        return Paths(self._network, {key: self.facts(key).path}, self.affected)
+        return Paths(self._network, {key: self.facts(key).path}, self._affected)
 
     def _probed(self, key: ObjectKey) -> None:
         results = self._prober.results(key)

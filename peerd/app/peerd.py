@@ -31,6 +31,7 @@ from peerd.observe.debug import Snapshot
 from peerd.observe.problems import WAITING_FOR_POLICIES, waiting_for
 from peerd.peering.shared_view import share
 from peerd.peering.targets import resolve_host, resolver_of_announced
+from peerd.publish.call_watch import REVIEW_SECONDS
 from peerd.transport.base import Server
 from peerd.transport.tasks import cancel_all
 from peerd.transport.tls import TlsError, TlsSource
@@ -255,6 +256,10 @@ class Peerd(Components):
         if self.own_cluster is not None:
             self._run(self.own_cluster.clean_up(self.federation, self.mirrors, self.problems))
             self.own_cluster.publishing.settle()
+        else:
+            self.calls.start()
+            self._run(self._review_calls())
+        self.world.served_names.statuses = self.calls.statuses
         tls = await self.identity.peer_tls()
         await self._renewals.start(tls, self.federation.stored_issuer)
         await self._serve_gateways()
@@ -298,6 +303,13 @@ class Peerd(Components):
         server = self.parts.network.listen_peers(self.config.gateway_addr, handlers, tls)
         bound = await self._listen("--gateway-addr", self.config.gateway_addr, server)
         log.info("serving_gateways", identity=str(self.identity.own()), gateway_addr=bound)
+
+    async def _review_calls(self) -> None:
+        """With an API server, the publisher of statuses does this."""
+        while True:
+            await asyncio.sleep(REVIEW_SECONDS)
+            now = self.parts.clock.time()
+            self.calls.update(self.calls.scaled_down(now), now)
 
     async def _begin_peering(self, tls: TlsSource) -> None:
         self._run(self._hop.run(tls))

@@ -95,7 +95,6 @@ class Publishing:
             gateway=self._gateway_facts,
             settings=derivation_settings(config),
         )
-        self.troubles = self.statuses.calls.troubles
         self._other_roots = OtherRoots(derivation_settings(config))
         self._domains = TrustedDomains(config.system_namespace)
         self._gateways = self._gateway_controller(objects) if config.gateway_image else None

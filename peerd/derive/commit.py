@@ -25,7 +25,7 @@ from peerd.model.hop import HopCallers, HopRelay, HopRoute, HopTarget
 from peerd.model.mirror import Mirror, Mirrored, MirrorKey, MirrorUse
 from peerd.model.record import Record
 from peerd.model.rollout import RolloutKey, WaypointComparison
-from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService, ReplicaState
+from peerd.model.routing import ClusterRoute, ProbedLink, ProbedService, ReplicaState
 from peerd.model.subset_addresses import Refusals, RemoteGroup, SubsetRoute
 from peerd.model.trust_domains import Refusal
 
@@ -89,8 +89,6 @@ class Commit(Record, frozen=True):
     routes: tuple[tuple[tuple[str, str], ClusterRoute | None], ...] = ()
     # What keeps other clusters from our services, by `<namespace>/<name>`.
     obstacles: tuple[tuple[str, tuple[Diagnostic, ...] | None], ...] = ()
-    # How many names the fault of a peer affects, by the link's key.
-    affected: tuple[tuple[str, Affected | None], ...] = ()
     # Why a peer would refuse our ztunnels' certificates, by the link's key.
     refusals: tuple[tuple[str, Refusal | None], ...] = ()
     # The waypoints that have a rollout window. Its times return to derivation as a `RolloutChange`.

@@ -80,7 +80,7 @@ from peerd.derive.routing.hop_routes import HopRoutes
 from peerd.derive.routing.istiod_hop_routes import IstiodHopRoutes
 from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.tables import RoutingTables
-from peerd.derive.routing.unusual_routes import RoutesByName, affected_by_links, by_link, unusual_routes
+from peerd.derive.routing.unusual_routes import RoutesByName, by_link, unusual_routes
 from peerd.derive.routing.urgency import Urgencies
 from peerd.derive.routing.weights import Weights
 from peerd.derive.routing_reports.backend_steering import BackendSteering
@@ -109,13 +109,12 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
 from peerd.model.mesh import Settings
 from peerd.model.problems.catalogue import without_istiod
-from peerd.model.routing import ClusterRoute
 from peerd.model.work_budget import SlowGateways
 
 _Offers = Collection[str, FederatedService]
 
 # These fields of a `Commit` cause writes to the API server, so they never show half of a change of health.
-_AFTER_LAST_STEP = frozenset({"generated", "federation", "obstacles", "routes", "affected", "diagnostics"})
+_AFTER_LAST_STEP = frozenset({"generated", "federation", "obstacles", "routes", "diagnostics"})
 
 
 class World:
@@ -366,15 +365,23 @@ class World:
         routes = engine.derive("unusual routes by name", shown, lambda _c, _k, to: to.routes or None)
         backends = Backends(engine, given, tables.routing, shown, self._serve_subsets(given, subsets))
         status = NameStatus(engine, given, tables, obstacles, routes, backends=backends.table)
-        self._commit_objects(given, generation, status)
+        self._commit_as("federation", status.table)
+        self._commit_objects(given, generation)
         self._commit_as("hop_routes", IstiodHopRoutes(engine, given, tables, assignments).table)
-        self._commit_routes(engine.derive_many("unusual routes", routes, by_link))
+        self._commit_as("routes", engine.derive_many("unusual routes", routes, by_link))
         self._report(past.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, routes))
         self._report(BackendSteering(engine, given, tables.steering.table).diagnostics)
         self._report(RefusedRequests(engine, self.global_services, tables.ingresses, assignments).diagnostics)
         routed = clusters_of_subsets(engine, given, assignments, subsets.table)
         return ServedNames(
-            given, tables, differences, routes, shown.values, subsets=routed.values, earlier={}
+            given,
+            tables,
+            differences,
+            routes,
+            shown.values,
+            status=status.table.values,
+            subsets=routed.values,
+            earlier={},
         )
 
     def _serve_subsets(
@@ -405,16 +412,23 @@ class World:
         if given.settings.mode.writes_objects:
             generation = self._generation(given, tables)
             generation.without_istiod()
-            self._commit_objects(given, generation, NameStatus(self.engine, given, tables, obstacles, routes))
+            self._commit_objects(given, generation)
         else:
             self._commit_as("takeovers", self.global_services.takeovers)
-        self._commit_routes(unusual)
+        status = NameStatus(self.engine, given, tables, obstacles, routes)
+        self._commit_as("federation", status.table)
+        self._commit_as("routes", unusual)
         self._report(tables.outbound.diagnostics(self.engine, earlier))
-        return ServedNames(given, tables, differences, routes, {}, subsets={}, earlier=earlier.values)
-
-    def _commit_routes(self, routes: Collection[tuple[str, str], ClusterRoute]) -> None:
-        self._commit_as("routes", routes)
-        self._commit_as("affected", affected_by_links(self.engine, routes))
+        return ServedNames(
+            given,
+            tables,
+            differences,
+            routes,
+            {},
+            status=status.table.values,
+            subsets={},
+            earlier=earlier.values,
+        )
 
     def _compare_policies(self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers) -> Differences:
         engine = self.engine
@@ -453,9 +467,8 @@ class World:
             weights=self._weights,
         )
 
-    def _commit_objects(self, given: GivenWorkloads, generation: Generation, status: NameStatus) -> None:
+    def _commit_objects(self, given: GivenWorkloads, generation: Generation) -> None:
         engine = self.engine
-        self._commit_as("federation", status.table)
         self._commit_as("generated", *generation.tables)
         self._commit_as("takeovers", self.global_services.takeovers)
         self._report(*generation.diagnostics)

@@ -32,6 +32,8 @@ def unseen(cluster: str, home: View, far: View | None) -> str:
     """Say how to look into *cluster*. *far* is its view, if the user has named its context."""
     if far is not None:
         return ASK_OPERATOR if far.from_objects else CHECK
+    if home.is_page:
+        return f"look at the Service and its Pods in {cluster}"
     return f"name the context of {cluster} too: --contexts {home.context or home.cluster},{cluster}"
 
 
@@ -44,6 +46,7 @@ def clusters_step(
     """
     shares = {cluster: sum(each.values(), Fraction()) for cluster, each in chosen.items()}
     decided = {each.cluster: each for each in home.served.shares}
+    ready = {each.cluster_id for each in home.records.ready(service)}
     offered = {each.cluster_id for each in home.records.ready(service) if target_port(service, each, port)}
     scopes = ", then ".join(
         each.name.lower() for each in (service.load_balancing or LoadBalancing()).routing_preference
@@ -60,6 +63,8 @@ def clusters_step(
             if cluster in offered and (scopes or home.served.mode.has_istiod):
                 reason = Reason.FARTHER.value
                 text = f"stands by, because the name prefers the caller's {scopes or 'zone'}"
+        if not share and cluster in ready - offered and reason in {Reason.NO_ENDPOINTS, Reason.FARTHER}:
+            reason, text = Reason.STANDBY.value, f"stands by, because it lacks port {port}"
         if not share and reason == Reason.LOSSY:  # it gets no step of its own
             text += _figures(cluster, home)
         destinations.append(Destination(cluster, share, reason, text))

@@ -280,7 +280,7 @@ def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[Cause
     if down := [link.cluster or link.key for link in home.served.links if link.state not in {"live", "self"}]:
         yield f"{text}, and the link to {listed(down)} is down", CHECK
     look = "the context of its cluster to --contexts" if others else "--contexts to look into its cluster"
-    yield text, f"check the name, or add {look}"
+    yield text, "check the name" if home.is_page else f"check the name, or add {look}"
 
 
 def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> Cause:

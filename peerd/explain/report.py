@@ -13,8 +13,9 @@ def text(explanation: Explanation) -> Iterator[str]:
         head = f"{step.result.upper():<9}{step.kind:<10}{step.cluster:<{width}}  "
         indent = " " * len(head)
         yield head + step.text
+        digits = max([4, *(len(percent(each.share)) for each in step.destinations)])
         for each in step.destinations if len(step.destinations) > 1 else ():
-            yield f"{indent}{percent(each.share):>4}  {each.cluster} {each.text}"
+            yield f"{indent}{percent(each.share):>{digits}}  {each.cluster} {each.text}"
         if step.fix and step is not explanation.decisive:
             yield f"{indent}fix: {step.fix}"
     yield ""

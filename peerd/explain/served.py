@@ -71,7 +71,7 @@ def collect(
                 each.cluster,
                 each.gateway,
                 each.reason.value,
-                each.reason.text,
+                each.text or each.reason.text,
                 each.share > 0,
                 weights.get(each.cluster, 0),
             )

@@ -127,8 +127,9 @@ class Explanation(Record, frozen=True):
 
 
 def percent(share: Fraction) -> str:
-    """Only nothing is 0%, and only all is 100%."""
-    return f"{min(99, max(1, round(100 * share))) if 0 < share < 1 else 100 * share}%"
+    """Return whole per cents, and decimals below 1% and above 99%. Only nothing is 0%, and only all 100%."""
+    number = round(float(100 * share), None if 1 <= 100 * share <= 99 else 2)
+    return f"{min(99.99, max(0.01, number)) if 0 < share < 1 else number:g}%"
 
 
 def listed(names: Iterable[object]) -> str:

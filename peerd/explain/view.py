@@ -35,6 +35,7 @@ class View:
         self.objects = objects or Objects()
         self.context = context
         self.from_objects = from_objects
+        self.is_page = False  # the reader cannot add options
         self.backends: dict[str, Served] = {}
         self.records = Records(
             map(decode_address, served.addresses), map(decode_policy, served.policies), served

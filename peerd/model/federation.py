@@ -7,6 +7,7 @@ from enum import StrEnum
 from peerd.model.address import AppProtocol, GatewayAddress, IPFamilies, Locality
 from peerd.model.audience import Audience, KnownCluster, Visibility
 from peerd.model.bridge import Bridge
+from peerd.model.call_status import CallStatus, Losses
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.differences import Difference, NotCompared, PolicyDigests
 from peerd.model.identity import SpiffeId
@@ -19,7 +20,6 @@ from peerd.model.rollout import Rollout
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
 from peerd.model.service_details import Importers
 from peerd.model.steering import Steering
-from peerd.model.troubles import Losses, Trouble
 
 DEFAULT_DOMAIN = "mesh.internal"
 """The domain of global names, unless the cluster's segment has its own (decision D25)."""
@@ -267,6 +267,7 @@ class ServingCluster(Record, frozen=True, order=True):
     reason: Reason = Reason.SERVING
     percent: float | None = None  # of all new connections, in mode addon or if annotations set it
     rules: tuple[str, ...] = ()  # that changed its share, in their order: each a reason, or `steering`
+    text: str = ""  # says more than `reason.text`, such as a missing port
 
 
 class ServedName(Record, frozen=True):
@@ -282,7 +283,7 @@ class ServedName(Record, frozen=True):
     exported_to: tuple[str, ...] | None = None  # who gets our own service, if it has `export-to`
     differences: tuple[Difference, ...] = ()  # in the policies and waypoints of the clusters
     not_compared: tuple[NotCompared, ...] = ()
-    trouble: Trouble | None = None
+    trouble: CallStatus | None = None  # None while the state is `ok`
     subsets: dict[str, tuple[str, ...]] = {}  # the routed ones, each with the clusters that could serve it
 
 

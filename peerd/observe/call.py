@@ -26,10 +26,10 @@ async def call_page(snapshot: Snapshot, store: ResourceStore, names: ServedNames
 
 
 async def served_for(call: Call, snapshot: Snapshot, store: ResourceStore, names: ServedNames) -> Served:
-    return await run_in_turns(collect(call, _cluster(snapshot), store, names))
+    return await run_in_turns(collect(call, cluster_facts(snapshot), store, names))
 
 
-def _cluster(snapshot: Snapshot) -> Served:
+def cluster_facts(snapshot: Snapshot) -> Served:
     versions = {
         stream.version
         for stream in snapshot.streams

@@ -10,6 +10,7 @@ from peerd import __version__
 from peerd.identity.holders import Outdated
 from peerd.inventories.keeper import InventoryView
 from peerd.model.audience import EVERYBODY, KnownCluster
+from peerd.model.call_status import CallStatus
 from peerd.model.diagnostic import PRINTED_FIELDS, Diagnostic
 from peerd.model.federation import (
     SUCCESSION_CAPABILITY,
@@ -27,7 +28,6 @@ from peerd.model.protection import CLOSING_RULES
 from peerd.model.record import Record
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, SHORT_NAMES
 from peerd.model.routing import Affected, PathQuality
-from peerd.model.troubles import Trouble
 from peerd.peering.peers import PeerSnapshot
 from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import HistogramView, TypeView
@@ -150,7 +150,7 @@ class Snapshot(Record, frozen=True):
     paths: dict[ObjectKey, Path] = {}
     qualities: dict[ObjectKey, PathQuality] = {}  # only of the paths that are measured
     affected: dict[ObjectKey, Affected] = {}
-    troubles: dict[str, Trouble] | None = None  # by `<namespace>/<host>`; None without an API server
+    troubles: dict[str, CallStatus] = {}  # by `<namespace>/<host>`
     diagnostics: tuple[Diagnostic, ...] = ()
     resources: dict[str, int] = {}
     pushes: dict[str, int] = {}
@@ -211,9 +211,11 @@ def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
             "version": "" if peer.counts.info is None else peer.counts.info.version,
             "state": peer.status.state.value,
             "since": time_text(peer.status.since),
+            "lostAt": time_text(peer.status.lost_at),
             "reason": peer.status.last_error,
             "connected": peer.connected,
             "dataPlane": _DATA_PLANE.get(snapshot.paths.get(peer.key, Path.UNKNOWN), "unknown"),
+            "dataPlaneReason": snapshot.paths.get(peer.key, Path.UNKNOWN).value[0],
             "quality": msgspec.to_builtins(snapshot.qualities.get(peer.key)),
             "movedNames": snapshot.affected.get(peer.key, Affected()).moved,
             "failingNames": snapshot.affected.get(peer.key, Affected()).failing,

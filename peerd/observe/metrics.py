@@ -13,10 +13,10 @@ from prometheus_client.registry import Collector
 from peerd import limits
 from peerd.identity.ca_checks import expiry_problem
 from peerd.identity.rotation import stages
+from peerd.model.call_status import TROUBLES, CallState, CallStatus
 from peerd.model.diagnostic import Level
 from peerd.model.generated import IstiodFlags
 from peerd.model.routing import Affected
-from peerd.model.troubles import CallState, Trouble
 from peerd.observe.debug import PublishingView, Snapshot
 from peerd.observe.istiod_metrics import family, istiod_metrics, short
 from peerd.observe.memory import memory_limit
@@ -56,8 +56,7 @@ def _collect(snapshot: Snapshot) -> Iterator[Metric]:
     yield from _own(snapshot)
     yield from _certificates(snapshot)
     yield from _peers(snapshot)
-    if snapshot.troubles is not None:
-        yield from _calls(snapshot.troubles)
+    yield from _calls(snapshot.troubles)
     if snapshot.publishing is not None:
         yield from _publishing(snapshot.publishing)
     if snapshot.istiod is not None:
@@ -153,9 +152,9 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
     yield family("peerd_withheld_for_peer", text, "gateway", ((each, 1) for each in snapshot.withheld_for))
 
 
-def _calls(troubles: Mapping[str, Trouble]) -> Iterator[Metric]:
+def _calls(troubles: Mapping[str, CallStatus]) -> Iterator[Metric]:
     """List the oldest names of each state. Their series stay, so that an alert's delay can pass."""
-    by_state: dict[CallState, list[tuple[float, str]]] = {state: [] for state in CallState}
+    by_state: dict[CallState, list[tuple[float, str]]] = {state: [] for state in TROUBLES}
     for key, trouble in troubles.items():
         by_state[trouble.state].append((trouble.since, key))
     counts = ((state.value, len(names)) for state, names in by_state.items())

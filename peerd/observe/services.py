@@ -1,6 +1,6 @@
 """`/debug/services`: the Services that this cluster or its peers share, page by page."""
 
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -8,8 +8,6 @@ from msgspec.structs import replace
 from peerd import limits
 from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import ServingCluster
-from peerd.model.routing import Reason
 from peerd.model.service_details import Importers
 from peerd.publish.conditions import problem
 from peerd.publish.shared_services import Server, SharedService, shared_service
@@ -49,21 +47,11 @@ def _in_full(row: SharedService, names: ServedNames, importers: Importers | None
     """Add what conditions leave out: the rest of long lists, and all that changes with each Pod."""
     if importers is not None:
         row = replace(row, importers=importers.clusters, segment_only=importers.segment_only)
-    served = names.get(f"{row.namespace}/{row.shares_of}")
+    served = names.get(key := f"{row.namespace}/{row.shares_of}")
     if served is None:  # no peer has the ordinary name
         return replace(row, truncated=False)
-    return replace(row, served_by=tuple(_servers(served.clusters)), truncated=False)
-
-
-def _servers(clusters: Sequence[ServingCluster]) -> Iterator[Server]:
-    """Without an istiod or weights, ztunnels spread the calls evenly over the ready endpoints."""
-    called = [each for each in clusters if each.share and each.healthy != 0 and each.reason != Reason.FARTHER]
-    weights = {each.cluster: each.share * (each.healthy or 0) for each in called}
-    total = sum(weights.values()) if all(weights.values()) else 0
-    for each in clusters:
-        share = each.percent
-        if share is None and each.cluster not in weights:
-            share = 0.0
-        elif share is None and (total or len(called) == 1):
-            share = round(100 * weights[each.cluster] / total, 2) if total else 100.0
-        yield Server(each.cluster, share, each.healthy)
+    parts = names.parts(key, served.clusters)
+    servers = (
+        Server(to.cluster, round(100.0 * parts.get(to.cluster, 0), 2), to.healthy) for to in served.clusters
+    )
+    return replace(row, served_by=tuple(servers), truncated=False)

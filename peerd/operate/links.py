@@ -18,6 +18,7 @@ from peerd.operate.overview import Overview, read_overview
 from peerd.operate.pages import PEERS, PeerRow
 from peerd.operate.trees import Tree, annotation, conditions, key_of, label
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
+from peerd.publish.gateway_conditions import Path
 
 _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
 
@@ -74,7 +75,18 @@ class Link(Record, frozen=True):
 
     @property
     def is_lossy(self) -> bool:
-        return conditions(self.tree).get(DATA_PLANE, {}).get("reason") == LOSSY
+        return self.data_plane.get("reason") == LOSSY
+
+    @property
+    def data_plane(self) -> Tree:
+        """The condition DATA_PLANE as the worst replica has it now. The written one may lag."""
+        written = conditions(self.tree).get(DATA_PLANE, {})
+        told = {row.data_plane_reason for row in self.rows.values()}
+        live = [path.value for path in Path if path.value[0] in told]
+        live.sort(key=lambda condition: condition[1] == "False")
+        if not live or live[-1][0] == written.get("reason"):
+            return written
+        return {"reason": live[-1][0], "status": live[-1][1], "message": "", "lastTransitionTime": ""}
 
     @property
     def reaches_peer(self) -> bool:

@@ -11,6 +11,7 @@ from typing import Generic, TypeVar
 
 import msgspec
 
+from peerd.model.call_status import CallStatus
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.mirror_secret import MirrorsView
 from peerd.model.mode import refusal_of_removed
@@ -80,6 +81,8 @@ class PeerRow(Part, frozen=True):
     admitted_issuers: tuple[str, ...] = ()  # the CAs that may call us because of this link
     peer_network: str = ""  # as the peer names it
     draining: int = 0
+    lost_at: str = ""
+    data_plane_reason: str = ""  # that the condition will have
     quality: PathQuality | None = None  # also None while the path is not measured
 
 
@@ -113,18 +116,6 @@ class ClusterRow(Part, frozen=True):
     reason: str = Reason.SERVING
 
 
-class TroubleRow(Part, frozen=True):
-    """Why the calls of a name fail or have moved; see `Trouble`. `since` is in Unix seconds."""
-
-    state: str
-    cause: str
-    fix: str
-    clusters: tuple[str, ...]
-    gateway: str
-    called: tuple[str, ...]
-    since: float
-
-
 class NameRow(Part, frozen=True):
     """A name and its clusters; see `ServedName`."""
 
@@ -133,7 +124,7 @@ class NameRow(Part, frozen=True):
     host: str
     clusters: tuple[ClusterRow, ...]
     effect: str = ""
-    trouble: TroubleRow | None = None
+    trouble: CallStatus | None = None
     subsets: dict[str, tuple[str, ...]] = {}
 
 

@@ -1,36 +1,39 @@
-"""Decides whose calls have moved, and since when. `Routed`, the log, the page and metrics follow it.
+"""Keeps the status record of each name, and decides whose calls have moved, and since when.
 
 The present state cannot tell that. A Service without local Pods may have lost them, or may never have had
 any. A dead peer may have had calls, or may have stood by. So each name remembers who usually gets its calls.
 A new peerd takes that from the Service's status.
 """
 
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import datetime
+from typing import TypeVar
 
 import msgspec
 import structlog
 from msgspec.structs import replace
 
 from peerd.derive.local.services import key_of_host
+from peerd.derive.routing_reports.call_status import called_clusters, status_of
+from peerd.model.call_status import WORKS, CallState, CallStatus, Loss
 from peerd.model.federation import FederatedName
-from peerd.model.kube.meta import StatusCondition
+from peerd.model.kube.meta import ObjectKey, StatusCondition
 from peerd.model.printable import some
 from peerd.model.record import Record, shared
-from peerd.model.routing import Effect, Reason
+from peerd.model.routing import Affected, Effect, Reason
 from peerd.model.service_details import DETAILS, ServiceDetails
-from peerd.model.troubles import CallState, Loss, Trouble
-from peerd.publish.call_troubles import called_clusters, trouble_of
 from peerd.publish.service_conditions import AS_USUAL, MOVED, ROUTED
 
 log = structlog.get_logger("peerd.calls")
 
 SCALED_DOWN_SECONDS = 3600.0
 """A cluster that has had no Pod of a Service for so long is taken to be scaled to zero on purpose."""
-_REVIEW_SECONDS = 60.0
+REVIEW_SECONDS = 60.0
 _LOSS_OF_REASON = {Reason.DRAINED: Loss.DRAIN, Reason.FEW_READY: Loss.PODS, Reason.NO_ENDPOINTS: Loss.PODS}
 
+_Key = TypeVar("_Key")
+_Value = TypeVar("_Value")
 NameChange = tuple[str, FederatedName | None]
 
 
@@ -44,23 +47,31 @@ class _Usual(Record, frozen=True):
 class _Watched(Record, frozen=True):
     name: FederatedName
     usual: _Usual
-    trouble: Trouble | None
+    status: CallStatus
 
 
 class CallWatch:
     """Follows all names. Times are Unix seconds.
 
-    `troubles` has those whose calls fail or have moved, by `<namespace>/<host>`. It is empty until `start`.
+    `statuses` has the names whose state is not `ok`, by `<namespace>/<host>`, and `troubles` those of them
+    that raise an alarm. `affected` counts the latter for each link. All are empty until `start`.
     *written* returns the conditions that the Service `<namespace>/<name>` has in the API server.
     """
 
-    def __init__(self, cluster: str, written: Callable[[str], Iterable[StatusCondition]]) -> None:
+    def __init__(
+        self, cluster: str, written: Callable[[str], Iterable[StatusCondition]] = lambda _service: ()
+    ) -> None:
         self._cluster = cluster
         self._written = written
         self._names: dict[str, _Watched] = {}
         self._is_started = False
         self._reviewed_at = 0.0
-        self.troubles: dict[str, Trouble] = {}
+        self._links: dict[str, frozenset[tuple[str, Effect]]] = {}  # that each of `troubles` counts for
+        self._counts = Counter[tuple[str, Effect]]()
+        self.statuses: dict[str, CallStatus] = {}
+        self.troubles: dict[str, CallStatus] = {}
+        self.affected: dict[ObjectKey, Affected] = {}
+        self.link_changed: Callable[[ObjectKey], None] = lambda _key: None
 
     def start(self) -> None:
         """Until now, peerd had only a part of its objects, so changes meant nothing."""
@@ -73,17 +84,16 @@ class CallWatch:
         for key, name in changes:
             if name is None:
                 self._names.pop(key, None)
-                self.troubles.pop(key, None)
             else:
                 self._names[key] = self._judge(name, self._names.get(key) if self._is_started else None, now)
             judged.append((key, name and self._names[key].name))
         if self._is_started:
-            self._report(key for key, name in judged if name)
+            self._report([key for key, _ in judged])
         return judged
 
     def scaled_down(self, now: float) -> list[NameChange]:
         """Accept as usual that a cluster has long had no Pods. Return the names to `update` for that."""
-        if abs(now - self._reviewed_at) < _REVIEW_SECONDS:
+        if abs(now - self._reviewed_at) < REVIEW_SECONDS:
             return []
         self._reviewed_at, changes = now, list[NameChange]()
         for key, trouble in self.troubles.items():
@@ -109,12 +119,12 @@ class CallWatch:
     def _judge(self, name: FederatedName, before: _Watched | None, now: float) -> _Watched:
         usual, since = self._recall(name, now) if before is None else (before.usual, now)
         name = replace(name, losses=tuple(sorted(self._losses(name, usual))))
-        trouble, old = trouble_of(self._cluster, name), before and before.trouble
-        if trouble and old and trouble.state is old.state and set(trouble.clusters) <= set(old.clusters):
+        status, old = status_of(self._cluster, name), before and before.status
+        if old and status.state is old.state and set(status.clusters) <= set(old.clusters):
             since = old.since
         if not name.losses and name.effect is not Effect.FAILING:
             usual = self._as_usual(name)
-        return _Watched(name, usual, trouble and replace(trouble, since=since))
+        return _Watched(name, usual, status if status is WORKS else replace(status, since=since))
 
     def _losses(self, name: FederatedName, usual: _Usual) -> Iterator[tuple[str, Loss]]:
         """Yield the clusters that have lost calls. One with a fault has, unless it is known to stand by."""
@@ -158,17 +168,20 @@ class CallWatch:
         }
         return _Usual(lost | (called - reduced), frozenset(details.exporters) - called), since
 
-    def _report(self, keys: Iterable[str]) -> None:
-        """Update `troubles`, and log one line for all names that have the same news."""
+    def _report(self, keys: Collection[str]) -> None:
+        """Update the public tables, and log one line for all names that have the same news."""
         news: dict[tuple[CallState | None, str, tuple[str, ...]], list[str]] = defaultdict(list)
         for key in keys:
-            name, trouble, old = self._names[key].name, self._names[key].trouble, self.troubles.get(key)
-            if trouble is not None:
-                self.troubles[key] = trouble
-                if old is None or (old.state, old.called) != (trouble.state, trouble.called):
-                    news[trouble.state, trouble.cause, trouble.called].append(name.host)
-            elif self.troubles.pop(key, None) is not None:
-                news[None, "", called_clusters(self._cluster, name)].append(name.host)
+            watched, old = self._names.get(key), self.troubles.get(key)
+            status = watched.status if watched else WORKS
+            _keep(self.statuses, key, None if status is WORKS else status)
+            _keep(self.troubles, key, status if status.is_trouble else None)
+            if watched and status.is_trouble:
+                if old is None or (old.state, old.called) != (status.state, status.called):
+                    news[status.state, status.cause, status.called].append(watched.name.host)
+            elif watched and old:
+                news[None, "", called_clusters(self._cluster, watched.name)].append(watched.name.host)
+        self._count_by_link(keys)
         for (state, cause, called), hosts in news.items():
             about = {"names": some(sorted(hosts), most=10), "called": ", ".join(called)}
             if state is None:
@@ -177,3 +190,37 @@ class CallWatch:
                 log.warning("calls_moved", cause=cause, **about)
             else:
                 log.warning("calls_fail", state=state.value, cause=cause, **about)
+
+    def _count_by_link(self, keys: Iterable[str]) -> None:
+        changed = set[str]()
+        for key in keys:
+            old = self._links.get(key, frozenset())
+            new = _faulty_links(self._names[key].name) if key in self.troubles else frozenset()
+            if old != new:
+                _keep(self._links, key, shared(new) or None)
+                self._counts.subtract(old)
+                self._counts.update(new)
+                changed.update(link for link, _ in old ^ new)
+        if changed:
+            self._counts = +self._counts
+        for link in sorted(changed):
+            counts = Affected(self._counts[link, Effect.MOVED], self._counts[link, Effect.FAILING])
+            _keep(self.affected, ObjectKey.parse(link), None if counts == Affected() else counts)
+            self.link_changed(ObjectKey.parse(link))
+
+
+def _faulty_links(name: FederatedName) -> frozenset[tuple[str, Effect]]:
+    """Return the links whose fault fails or has moved calls of *name*. A peer that stood by moves none."""
+    lost = dict(name.losses or ())
+    return frozenset(
+        (to.peer, effect)
+        for to in name.unusual
+        if to.peer and ((effect := to.route.effect) is Effect.FAILING or lost.get(to.cluster) is Loss.FAULT)
+    )
+
+
+def _keep(table: dict[_Key, _Value], key: _Key, value: _Value | None) -> None:
+    if value is None:
+        table.pop(key, None)
+    else:
+        table[key] = value

@@ -10,9 +10,11 @@ import msgspec
 
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.derive.names.sharing_advice import how_to_share
+from peerd.derive.routing_reports.call_status import CLOSING, UNREADY, fails_at_backend, own_failure, state_of
 from peerd.limits import STATUS_MESSAGE_CHARACTERS, STATUS_NAMES, hit
 from peerd.model import keys
 from peerd.model.bridge import Bridge
+from peerd.model.call_status import CallState
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import FederatedName
 from peerd.model.printable import some
@@ -25,7 +27,6 @@ from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.waypoints import ClosedProblem, RefusedProblem
 from peerd.model.routing import LOSSY, REFUSALS, Effect, Reason
 from peerd.model.service_details import DETAILS, Importers, ServiceDetails
-from peerd.publish.call_troubles import UNREADY
 from peerd.publish.conditions import PROBLEM, Condition, false, problem, true
 
 FEDERATED = "peering.peerd.io/Federated"
@@ -49,12 +50,20 @@ SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
 TIMED_BY_REASON = (ROUTED,)
 """`Routed` stays true when calls move, so a new reason counts as a transition too."""
 
+_REASON_OF_STATE = {
+    CallState.NO_PATH: NO_WAY,
+    CallState.NOT_READY: "NoEndpoints",
+    CallState.NO_ENDPOINTS: "NoEndpoints",
+    CallState.LOSSY: LOSSY,
+    CallState.MOVED: MOVED,
+    CallState.OK: AS_USUAL,
+    CallState.CLOSED: CLOSED,
+}
 # The first that any name has is shown.
-_ROUTED_REASONS = (NO_WAY, "NoEndpoints", LOSSY, MOVED, AS_USUAL, CLOSED)
+_ROUTED_REASONS = (NO_WAY, "NoEndpoints", BACKEND_CUT_OFF, LOSSY, MOVED, AS_USUAL, CLOSED)
 _WITHOUT_PODS = {"OnlyElsewhere", "NoEndpoints", ReachProblem.PeersLeftOut.reason}  # reasons of Reachable
-_CLOSING = {Reason.CLOSED, Reason.NO_GLOBAL_NAMES}
 _FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY, Reason.LOSSY}
-_MARKED = REFUSALS | _CLOSING | _FAULTS
+_MARKED = REFUSALS | CLOSING | _FAULTS
 _DROPPED_BY = {
     NetworkPolicyProblem.NetworkPolicyFailsCalls.code: "NetworkPolicy",
     AddonProblem.GatewayReplicaFailsCalls.code: "OwnGateway",
@@ -270,13 +279,13 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
         causes.insert(0, f"this cluster {Reason.NO_ENDPOINTS.text}")  # only then does it lack a route
     if name.steered_by:
         causes.append(f"the annotations in cluster {name.steered_by} decide")
-    if reason == NO_WAY and name.uses_own_endpoints:
+    if reason == NO_WAY:
         rest = [f"they still go to {called}, because nothing else is left"] if called else []
         return false(
             ROUTED, reason, "; ".join([f"calls to {name.host} have no path that works", *causes, *rest])
         )
     cut_off = [other for other in (name, *names) if called and other.routes.cut_off]
-    if reason != CLOSED and (name.routes.diverted_by or cut_off):
+    if cut_off or fails_at_backend(name) or (name.routes.diverted_by and not own_failure(name)):
         return _by_routes(cut_off[0] if cut_off else name)
     if failing := sorted(other.host for other in names if other.effect is Effect.FAILING):
         causes.append(f"calls to {some(failing)} have no path that works")
@@ -298,9 +307,14 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
 def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
     """Make `Routed` false while a NetworkPolicy or our own gateway drops calls, or the peer refuses them."""
     for each in sorted(diagnostics) if routed.status == "True" or routed.reason == LOSSY else ():
-        if reason := "Refused" if RefusedProblem.has(each) else _DROPPED_BY.get(each.code):
+        if reason := fails_calls(each):
             return false(ROUTED, reason, f"{routed.message}; {each.message}")
     return routed
+
+
+def fails_calls(problem: Diagnostic) -> str:
+    """Return the reason of `Routed` for a problem of a Service that fails calls to its peers, or ""."""
+    return "Refused" if RefusedProblem.has(problem) else _DROPPED_BY.get(problem.code, "")
 
 
 def _by_routes(name: FederatedName) -> Condition:
@@ -310,7 +324,7 @@ def _by_routes(name: FederatedName) -> Condition:
     if name.routes.cut_off:
         return false(ROUTED, BACKEND_CUT_OFF, name.routes.cut_off)
     text = f"calls to {name.host} go to the backends of {name.routes.diverted_by}"
-    return _with_backends(name, AS_USUAL, [text])
+    return _with_backends(name, _routed_reason(name), [text])
 
 
 def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Condition:
@@ -320,7 +334,7 @@ def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Co
         f"the backend {to.host} is served by {to.clusters}" + (f" ({to.faults})" if to.faults else "")
         for to in backends
     )
-    if name.lossy:
+    if reason == LOSSY:
         harm = (
             f"some calls to {some(list(name.lossy))} are slow or fail, but other clusters have too few Pods"
         )
@@ -331,15 +345,9 @@ def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Co
 
 
 def _routed_reason(name: FederatedName) -> str:
-    if name.effect is Effect.FAILING:
-        return NO_WAY
-    if not name.here and not name.called:
-        if any(to.route.reason is Reason.LEFT_OUT for to in name.unusual):
-            return NO_WAY
-        return CLOSED if any(each.route.reason in _CLOSING for each in name.unusual) else "NoEndpoints"
-    if name.lossy:
-        return LOSSY
-    return MOVED if name.has_moved else AS_USUAL
+    if fails_at_backend(name):
+        return "NoEndpoints" if name.routes.idle_backends else BACKEND_CUT_OFF
+    return _REASON_OF_STATE[state_of(name)]
 
 
 def _conflict(every: Iterable[Diagnostic]) -> Condition:

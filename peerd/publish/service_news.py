@@ -5,11 +5,11 @@ from typing import NamedTuple
 
 from msgspec import DecodeError, json
 
+from peerd.model.call_status import Loss
 from peerd.model.federation import FederatedName
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import LOSSY, CallShare, Effect, Reason
 from peerd.model.service_details import DETAILS, ServiceDetails
-from peerd.model.troubles import Loss
 from peerd.publish.conditions import Condition
 from peerd.publish.probe_noise import PROBE_FAULTS
 from peerd.publish.service_conditions import BACKEND_CUT_OFF, FEDERATED, MOVED, NO_WAY, REACHABLE, ROUTED

@@ -20,6 +20,7 @@ from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_EXPORT
 from peerd.kube.turns import Turn, Urgency
 from peerd.kube.writer import Writer
 from peerd.limits import PROMPT_STATUSES
+from peerd.model.call_status import Loss
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
@@ -29,7 +30,6 @@ from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.service_details import Importers
-from peerd.model.troubles import Loss
 from peerd.publish import gateway_conditions as gateways
 from peerd.publish.admitted_clusters import Admitted, ImporterLists
 from peerd.publish.call_watch import CallWatch

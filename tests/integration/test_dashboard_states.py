@@ -2,13 +2,11 @@
 
 `make test` reads the pages with an HTTP client. `make test-browser` opens them in one Chromium.
 """
+# ruff: noqa: F811 (the fixture `browser` is imported)
 
-import os
 from itertools import product
 
-import aiohttp
 import pytest
-import pytest_asyncio
 from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
@@ -20,15 +18,10 @@ from peerd.observe.page import pages
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
 from tests.support.builders.page_facts import SHARED, Names
-from tests.support.oracles.html_page import read_page
-from tests.support.rigs.browser import chromium
 from tests.support.rigs.dashboard import WEST, Dashboard
+from tests.support.rigs.page_reader import browser, needs_browser, read, shown, summary  # noqa: F401
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
-WITH_BROWSER = bool(os.environ.get("PEERD_TEST_BROWSER"))
-needs_browser = pytest.mark.skipif(
-    not WITH_BROWSER, reason="a part of `make test-browser`: it needs Chromium"
-)
 
 ORDINARY, GLOBAL = "reviews.shop.svc.cluster.local", "reviews.shop.mesh.internal"
 PEER, NAME = f"peer={WEST}", f"name=shop/{ORDINARY}"
@@ -47,50 +40,10 @@ CODES = {
     Path.UNTRUSTED: "PeerDistrustsUs",
     Path.RENEWING: "PeerAwaitsRenewal",
 }
-_SEEN = """[performance.getEntriesByType("navigation")[0].responseStatus, document.documentElement.outerHTML,
-    document.documentElement.scrollWidth - innerWidth]"""
-
-
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def browser():
-    if WITH_BROWSER:
-        async with chromium() as tab:
-            yield tab
-    else:
-        yield None
 
 
 async def show(browser, dashboard, query="", status=200):
-    """Open a view, check it, and return its document."""
-    url = f"{dashboard.url}/?{query}"
-    if browser is not None:
-        await browser.open(url)
-        return await shown(browser, status)
-    async with aiohttp.request("GET", url) as answer:
-        assert answer.status == status
-        return with_advice(await answer.text())
-
-
-async def shown(browser, status=200):
-    actual, html, overflow = await browser.evaluate(_SEEN)
-    assert actual == status
-    assert [line for line in browser.console if f"status of {status}" not in line] == []
-    assert overflow <= 0, "the page is wider than the window"
-    return with_advice(html)
-
-
-def with_advice(html):
-    """Return the document. Each warning and error in a row or a list of facts must say what to do."""
-    document = read_page(html)
-    for row in document.all("tr", "dd"):
-        faults = [span for span in row.all("span") if span["class"] in {"badge warning", "badge error"}]
-        assert row.text.count("To do: ") >= len(faults), row.text
-    return document
-
-
-def summary(document):
-    *_, sentence = next(document.all("header")).all("p")
-    return sentence["class"].removeprefix("summary "), sentence.text
+    return await read(browser, f"{dashboard.url}/?refresh=off&{query}", status)
 
 
 async def check_state(browser, dashboard, state, path):
@@ -132,7 +85,7 @@ async def test_each_reason_for_a_clusters_share_is_shown(browser, monkeypatch):
         for reason in Reason:
             route = ClusterRoute("west", str(WEST), CallShare(reason, 0, last=True))
             clusters = tuple(replace(cluster, reason=reason) for cluster in served.clusters)
-            names = Names(replace(served, clusters=clusters, effect=route.route.effect))
+            names = Names(replace(served, clusters=clusters))
             monkeypatch.setattr(dashboard.names, "get", names.get)
             commit = Commit(1, routes=(((f"shop/{ORDINARY}", route.peer), route),))
             dashboard.history.committed(commit, is_starting=False)
@@ -192,8 +145,8 @@ async def test_the_broken_link_of_another_cluster_has_advice_too(browser):
 async def test_links_and_forms_work_on_a_narrow_screen(browser, width):
     async with Dashboard() as dashboard:
         dashboard.put_west(PeerState.STALE, Path.UNREACHABLE)
-        await browser.resize(width)
         await show(browser, dashboard)
+        await browser.resize(width)
         for selector, title in (
             (".tools button", "Cluster east"),
             ("#peers a", "Peer west"),

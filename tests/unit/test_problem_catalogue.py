@@ -66,12 +66,16 @@ def test_status_dashboard_and_check_judge_a_lost_peer_alike(state):
 @pytest.mark.parametrize(
     "way", [Way.WORKLOADS_UNREACHABLE, Way.GATEWAY_NEEDED, Way.RECOVERING, Way.LOSSY, Way.UNREACHABLE]
 )
-def test_dashboard_and_check_judge_a_fault_that_no_dial_sees_alike(way):
+@pytest.mark.parametrize("is_written", [True, False], ids=["by the condition", "before the condition"])
+def test_dashboard_and_check_judge_a_fault_that_no_dial_sees_alike(way, is_written):
     east, west = cluster("east", "west"), page_facts.peer("west")
     if way is Way.UNREACHABLE:  # on a flat network
         east.replicas[0].probes["istio-system/west"]["dataPlane"] = None
     status = east.links[0].tree["status"]["conditions"]
-    status[-1] = condition(status[-1]["type"], "False", reason=way.value[0])
+    if is_written:
+        status[-1] = condition(status[-1]["type"], "False", reason=way.value[0])
+    else:
+        east.replicas[0].pages["peers"][0]["dataPlaneReason"] = way.value[0]
     _, checked = one(dial_findings(east, mesh(east), "dataPlane"))
     shown = verdicts.peer(west, page_facts.snapshot(paths={west.key: way}))[0]
     assert (shown.severity, shown.fix) == (checked.severity, checked.fix)

@@ -6,10 +6,10 @@ Nearly all clusters simply serve their hostnames, so only the other routes are s
 from collections.abc import Iterable
 
 from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.routing.backends import is_stand_in
 from peerd.derive.routing.decision import Decision, Routing
-from peerd.model.routing import OWN_CLUSTER, USUAL, Affected, CallShare, ClusterRoute, Effect, Reason
+from peerd.model.routing import OWN_CLUSTER, USUAL, CallShare, ClusterRoute, Reason
 
 RoutesByName = Collection[str, tuple[ClusterRoute, ...]]
 _Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and the link
@@ -58,14 +58,6 @@ def by_link(_ctx: Context, key: str, routes: Iterable[ClusterRoute]) -> _Routes:
     return {(key, to.peer): to for to in routes}
 
 
-def affected_by_links(
-    engine: Engine, routes: Collection[tuple[str, str], ClusterRoute]
-) -> Collection[str, Affected]:
-    """Return the collection that counts for each link the hostnames whose calls have moved away or fail."""
-    effects = engine.aggregate("effects of links", (routes,), _effects)
-    return engine.derive("names that links affect", effects, _affected)
-
-
 def _own_route(_ctx: Context, key: str, decision: Decision) -> _Routes:
     route = decision.routes.get(OWN_CLUSTER, USUAL)
     return (
@@ -73,14 +65,3 @@ def _own_route(_ctx: Context, key: str, decision: Decision) -> _Routes:
         if route == USUAL
         else {(key, OWN_CLUSTER): ClusterRoute(decision.backends[0].cluster, OWN_CLUSTER, route)}
     )
-
-
-def _effects(_key: tuple[str, str], each: ClusterRoute) -> Iterable[tuple[str, int]]:
-    """Return a route's link with 1 if its calls fail, with 0 if they have moved, and otherwise nothing."""
-    effect = each.route.effect
-    return ((each.peer, int(effect is Effect.FAILING)),) if each.peer and effect is not Effect.NONE else ()
-
-
-def _affected(_ctx: Context, _peer: str, total: Total) -> Affected:
-    """Return how many hostnames of a link have moved and how many fail, from the sum of `_effects`."""
-    return Affected(moved=total.records - total.amount, failing=total.amount)

@@ -16,13 +16,15 @@ from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.backends import fault_of
 from peerd.derive.routing.real_shares import weights_for_caller
+from peerd.derive.routing.shares import Backend, shares
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
+from peerd.derive.routing_reports.call_status import status_of
 from peerd.model.address import Locality, Service
-from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
+from peerd.model.call_status import WORKS, CallState, CallStatus
+from peerd.model.federation import FederatedName, FederatedService, ServedName, ServingCluster, count_healthy
 from peerd.model.gateway_config import PAST_WAYPOINT
-from peerd.model.routing import USUAL, WHOLE, CallShare, ClusterRoute, Effect, Reason, effect_of
-from peerd.model.troubles import CallState, Trouble
+from peerd.model.routing import USUAL, WHOLE, CallShare, ClusterRoute, Reason
 
 _OF_STEERING = frozenset({Reason.STANDBY, Reason.NO_WEIGHT, Reason.FEW_READY})
 _OF_HEALTHY_PEERS = _OF_STEERING | {Reason.SERVING, Reason.DRAINED, Reason.FARTHER}
@@ -43,10 +45,13 @@ class ServedNames:
         routes: RoutesByName,
         assignments: Mapping[str, LoadAssignment],
         *,
+        status: Mapping[str, FederatedName],
         subsets: Mapping[str, dict[str, tuple[str, ...]]],
         earlier: Mapping[str, tuple[ClusterRoute, ...]],
     ) -> None:
-        self._earlier = earlier
+        self._status, self._earlier = status, earlier
+        self._scoped = given.global_services.scoped.values
+        self._decisions = tables.routing.decisions.values
         self._subsets = subsets
         self._mesh = given.mesh.facts.values
         self._gateways = given.info.gateways.values
@@ -62,8 +67,8 @@ class ServedNames:
         self._assignments = assignments
         self._passages = tables.past.clusters.values if given.settings.mode.has_istiod else {}
         self._plans = tables.routing.plans.values
-        self.troubles: Mapping[str, Trouble] | None = None
-        """Set by a peerd with an API server, which remembers where calls went before."""
+        self.statuses: Mapping[str, CallStatus] | None = None
+        """Set by a running peerd, which remembers where calls went before (peerd/publish/call_watch.py)."""
 
     @property
     def root_namespace(self) -> str:
@@ -76,17 +81,21 @@ class ServedNames:
 
     def affected(self) -> list[str]:
         """Return the keys of the names whose calls fail or have moved, sorted."""
-        if self.troubles is not None:
-            return sorted(dict(self.troubles))
-        routes = list(self._unusual.items())
-        return sorted(key for key, each in routes if effect_of(each) is not Effect.NONE)
+        keys = self.keys() if self.statuses is None else sorted(dict(self.statuses))
+        return [key for key in keys if self.status(key).is_trouble]
+
+    def status(self, key: str) -> CallStatus:
+        """Return whether the calls of a name work."""
+        if self.statuses is not None:
+            return self.statuses.get(key, WORKS)
+        return status_of(self._cluster, name) if (name := self._status.get(key)) else WORKS
 
     def failed_over(self) -> set[str]:
         """Return the `<namespace>/<name>` of the Services whose calls have left our Pods, and work."""
         names = (
             self._names.get(key)
-            for key, trouble in dict(self.troubles or {}).items()
-            if trouble.state is CallState.MOVED and self._cluster in trouble.clusters
+            for key, status in dict(self.statuses or {}).items()
+            if status.state is CallState.MOVED and self._cluster in status.clusters
         )
         ordinary = (name for name in names if name and name.key in self._hostnames)
         return {f"{name.namespace}/{name.name}" for name in ordinary}
@@ -157,10 +166,7 @@ class ServedNames:
         stages = self._stages(key)
         steered = {} if plan is None else plan.routes
         compared = self.differences.of(key)
-        effect, trouble = effect_of(unusual), None
-        if self.troubles is not None:
-            trouble = self.troubles.get(key)
-            effect = Effect.NONE if trouble is None else trouble.state.effect
+        status = self.status(key)
         return ServedName(
             name=name.name,
             namespace=name.namespace,
@@ -175,14 +181,48 @@ class ServedNames:
                 for each in clusters
             ),
             conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
-            effect=effect,
-            trouble=trouble,
+            effect=status.effect,
+            trouble=None if status is WORKS else status,
             subsets=self._subsets.get(key, {}),
             steered_by="" if plan is None else plan.author,
             exported_to=None if export is None or export.audience is None else export.audience.names,
             differences=compared.differences,
             not_compared=compared.not_compared,
         )
+
+    def unpeered_keys(self) -> list[str]:
+        """Return the ordinary names that our labels share, and that `keys` lacks until a peer has them."""
+        shared = (to.info.key for to in list(self._scoped.values()) if to.definition and to.reach.takeover)
+        return [key for key in shared if key not in self._names]
+
+    def unpeered(self, key: str) -> ServedName | None:
+        """Return one of `unpeered_keys`. It has the same Pods as the Service's global name."""
+        info = self._hostnames.get(key)
+        scoped = info and self._scoped.get(str(info.object))
+        if not (scoped and scoped.definition and scoped.reach.takeover):
+            return None
+        own = ServingCluster(self._cluster, healthy=_healthy(self._exports.get(str(scoped.info.object))))
+        name, service = self._status.get(scoped.definition.key), scoped.info.service
+        status = self.status(scoped.definition.key) if name and name.idle_here else WORKS
+        trouble = None if status is WORKS else status
+        return ServedName(
+            service.name, service.namespace, service.hostname, (own,), "", status.effect, trouble=trouble
+        )
+
+    def parts(self, key: str, clusters: Sequence[ServingCluster]) -> dict[str, float]:
+        """Return the part of a name's calls, from 0 to 1, that each of its called *clusters* gets."""
+        if assignment := self._assignments.get(key):
+            return assignment.fractions
+        called = {to.gateway: to for to in clusters if to.share and to.reason is not Reason.FARTHER}
+        if decision := self._decisions.get(key):
+            parts = decision.by_port[0].shares.parts
+        else:  # derivation does not ask `shares` about such a name
+            backends = [
+                Backend(link, pods=1 if to.healthy is None else to.healthy) for link, to in called.items()
+            ]
+            parts = shares(backends).parts
+        total = sum(parts.get(link, 0) for link in called)
+        return {to.cluster: parts[link] / total for link, to in called.items() if parts.get(link)}
 
     def _waiting_routes(
         self, definitions: Sequence[Definition], routes: Mapping[str, CallShare]
@@ -240,8 +280,12 @@ def _with_route(
         rules.insert(int(routes[0].reason not in _OF_STEERING), "steering")
     percent = round(100 * fractions[cluster.cluster], 2) if cluster.cluster in fractions else route.percent
     share = math.ceil(100 * route.share / WHOLE) if route.is_called or route.reason is Reason.FARTHER else 0
+    text = msgspec.structs.replace(route, part=None).text
+    text = "" if text == route.reason.text else text
     applied = tuple(rule for rule in dict.fromkeys(rules) if rule != Reason.SERVING)
-    return msgspec.structs.replace(cluster, share=share, reason=route.reason, percent=percent, rules=applied)
+    return msgspec.structs.replace(
+        cluster, share=share, reason=route.reason, percent=percent, rules=applied, text=text
+    )
 
 
 def _healthy(summary: FederatedService | None) -> int | None:

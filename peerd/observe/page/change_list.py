@@ -14,14 +14,12 @@ _IN_SIGHT = 5
 
 
 def draw_changes(changes: Sequence[Change], now: float, choice: Choice) -> Markup:
-    found = [
-        each for each in changes if choice.search.lower() in " ".join((each.cluster, *each.names)).lower()
-    ]
+    found = [each for each in changes if each.mentions(choice.search)]
     items = [_item(each, now, choice) for each in found[: PAGE_ROWS.value]]
     content: list[Content] = [element("ol", items[:_IN_SIGHT], class_="steps changes")] if items else []
     if older := items[_IN_SIGHT:]:
         title = element("summary", f"{len(older)} earlier")
-        content.append(element("details", title, element("ol", older, class_="steps changes")))
+        content.append(element("details", title, element("ol", older, class_="steps changes"), id="earlier"))
     text = "Times are UTC. " if items else "None. "
     note = element("p", f"{text}This replica knows only the changes since its start.", class_="note")
     return section("changes", CHANGES_TITLE, *content, note)

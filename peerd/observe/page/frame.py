@@ -1,7 +1,7 @@
 """What all views of the page share: their facts, and the head and foot of the document."""
 
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -10,16 +10,18 @@ from urllib.parse import quote
 from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.observe.debug import Snapshot
+from peerd.observe.page.change_list import draw_changes
 from peerd.observe.page.history import Change
-from peerd.observe.page.markup import Content, Markup, element, join, name, prose, style_sheet
+from peerd.observe.page.markup import Content, Markup, element, join, name, prose, script, style_sheet
+from peerd.observe.page.script import REFRESH_SECONDS, SCRIPT
 from peerd.observe.page.style import CSS
 from peerd.observe.page.table import Choice, Table
 from peerd.observe.ztunnels import MissingZtunnel
 
-_HASH = b64encode(sha256(CSS.encode()).digest()).decode()
+_STYLE, _SCRIPT = (b64encode(sha256(text.encode()).digest()).decode() for text in (CSS, SCRIPT))
 POLICY = (
-    f"default-src 'none'; style-src 'sha256-{_HASH}'; img-src data:; form-action 'self'; base-uri 'none';"
-    " frame-ancestors 'none'"
+    f"default-src 'none'; style-src 'sha256-{_STYLE}'; script-src 'sha256-{_SCRIPT}'; connect-src 'self';"
+    " img-src data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 )
 
 _ICON = (
@@ -39,6 +41,7 @@ class Facts:
     names: ServedNames
     changes: Sequence[Change] = ()
     missing: Sequence[MissingZtunnel] = ()
+    pods: Iterable[str] = ()  # their uids
 
 
 def document(
@@ -54,12 +57,13 @@ def document(
         "head",
         element("meta", charset="utf-8"),
         element("meta", name_="viewport", content="width=device-width"),
-        element("meta", http_equiv="refresh", content="10") if choice.refresh else "",
         element("title", f"{_TITLES[level]}: {title} – peerd"),
         element("link", rel="icon", href=f"data:image/svg+xml,{quote(_ICON.format(_COLOURS[level]))}"),
         style_sheet(CSS),
+        script(SCRIPT, REFRESH_SECONDS) if choice.refresh else "",
     )
     back = element("p", element("a", "← Cluster ", name(snapshot.cluster), href=choice.view()))
+    unanswered = f"peerd does not answer. What follows is as of {_taken(snapshot)}, and may be out of date."
     body = element(
         "body",
         element("a", "Skip to the content", href="#main", class_="skip"),
@@ -67,7 +71,7 @@ def document(
             "header",
             back if choice.name or choice.peer else "",
             element("h1", element("small", kind), " ", name(title)),
-            element("p", sentence, class_=f"summary {level.name.lower()}"),
+            element("p", sentence, class_=f"summary {level.name.lower()}", data_unanswered=unanswered),
         ),
         element("main", *content, id="main"),
         _footer(snapshot, choice),
@@ -82,22 +86,35 @@ def sentence(state: Diagnostic, problems: Table) -> Markup:
     return join(prose(text), (" There are ", link, ".") if problems.rows else "")
 
 
-def not_found(snapshot: Snapshot, choice: Choice, kind: str, title: str) -> bytes:
+def not_found(facts: Facts, choice: Choice, kind: str, title: str) -> bytes:
+    """Offer a search, and the changes that may tell where the thing has gone."""
+    snapshot, word = facts.snapshot, title.rpartition("/")[2].partition(".")[0]
     text = "peerd is not ready yet." if snapshot.not_ready else "This cluster does not know it, or no longer."
-    return document(snapshot, choice, (kind, title), (Level.UNKNOWN, join(text)))
+    search = element("a", "Search for ", name(word), href=choice.view(q=word))
+    changes = [each for each in facts.changes if each.mentions(title)]
+    return document(
+        snapshot,
+        choice,
+        (kind, title),
+        (Level.UNKNOWN, join(text, " ", search, ".")),
+        draw_changes(changes, snapshot.taken_at, choice) if changes else "",
+    )
+
+
+def _taken(snapshot: Snapshot) -> str:
+    return f"{datetime.fromtimestamp(snapshot.taken_at, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def _footer(snapshot: Snapshot, choice: Choice) -> Markup:
-    taken = datetime.fromtimestamp(snapshot.taken_at, UTC)
     if choice.refresh:
-        refresh = element("a", "Stop refreshing", href=choice.link(refresh=""))
+        refresh = element("a", "Stop refreshing", href=choice.link(refresh="off"))
     else:
-        refresh = element("a", "Refresh every 10 s", href=choice.link(refresh="10"))
+        refresh = element("a", f"Refresh every {REFRESH_SECONDS} s", href=choice.link(refresh=""))
     data: list[Content] = []
     for view in _DATA:
         data += [" ", element("a", view, href=f"/debug/{view}")]
     return element(
         "footer",
-        element("p", f"As of {taken:%Y-%m-%d %H:%M:%S} UTC, from this replica. ", refresh),
+        element("p", f"As of {_taken(snapshot)}, from this replica. ", refresh),
         element("p", "The same as JSON:", *data),
     )

@@ -1,14 +1,19 @@
 """Remembers the last changes of peers and names, in the words of the page. A restart empties the list."""
 
 from collections import defaultdict, deque
+from collections.abc import Iterator
 from heapq import merge
+from itertools import islice
+
+from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.limits import CHANGE_NAMES, CHANGES, hit
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.federation import ServedName
+from peerd.model.federation import FederatedName, ServedName
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.routing import USUAL, CallShare, ClusterRoute, Effect, Reason
@@ -21,6 +26,9 @@ from peerd.publish.probe_noise import STANDING_BY
 _LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.INFO}
 _BACK = badge(Level.OK, "back", "it gets its usual calls again")
 _MENDED = badge(Level.OK, "mended", "other clusters reach its Pods again")
+_SHARED = badge(Level.INFO, "shared", "it has begun to share the Service")
+_WITHDRAWN = badge(Level.INFO, "withdrawn", "it has deleted the Service, or no longer shares it")
+_TOGETHER_SECONDS = 10.0  # many Services arrive or go in several commits
 _UNLINKED = badge(Level.INFO, "unlinked", "its Gateway is gone, or no longer usable")
 
 
@@ -34,12 +42,15 @@ class Change(Record, frozen=True):
     names: tuple[str, ...] = ()  # the first of them, as `<namespace>/<host>` or `<namespace>/<Service>`
     count: int = 0
 
+    def mentions(self, text: str) -> bool:
+        return text.lower() in " ".join((self.cluster, self.link, *self.names)).lower()
+
     def concerns(self, name: ServedName) -> bool:
         """If not all names are known, the change may concern any name of its cluster."""
         if {f"{name.namespace}/{name.host}", f"{name.namespace}/{name.name}"}.intersection(self.names):
             return True
         is_general = not self.count or self.count > len(self.names)
-        return is_general and any(each.gateway == self.link for each in name.clusters)
+        return is_general and any(each.cluster == self.cluster for each in name.clusters)
 
 
 class History:
@@ -54,6 +65,7 @@ class History:
         # The present state of each peer and of each unusual route, with the name of the cluster.
         self._peers: dict[ObjectKey, tuple[str, list[str]]] = {}
         self._routes: dict[tuple[str, str], ClusterRoute] = {}
+        self._shared: dict[str, FederatedName] = {}
 
     def changes(self) -> tuple[Change, ...]:
         """Return the changes, the newest first."""
@@ -92,11 +104,40 @@ class History:
                 groups[self._cluster, "", _of_obstacles(obstacles)].append(service)
             elif self._names.is_exported(service):
                 groups[self._cluster, "", _MENDED].append(service)
+        sharing = list(self._of_sharing(commit))
+        links = {cluster: str(key) for key, (cluster, _) in self._peers.items()} if sharing else {}
+        for name, cluster, verdict in sharing:
+            groups[cluster, links.get(cluster, ""), verdict].append(name)
         for (cluster, link, verdict), names in () if is_starting else groups.items():
-            if len(names) > CHANGE_NAMES.value:
-                hit(CHANGE_NAMES)
-            first = tuple(sorted(names)[: CHANGE_NAMES.value])
-            _add(self._of_names, Change(self._clock.time(), cluster, link, (verdict,), first, len(names)))
+            self._add_names(Change(self._clock.time(), cluster, link, (verdict,), tuple(names), len(names)))
+
+    def _of_sharing(self, commit: Commit) -> Iterator[tuple[str, str, Diagnostic]]:
+        """Yield each name with the clusters that have begun or ceased to share it."""
+        for key, new in commit.federation:
+            old = self._shared.pop(key, None)
+            if new is not None:
+                self._shared[key] = new
+            # The names of single Pods come and go in each rollout, and a cut list does not tell who has left.
+            if any(to and (is_narrow(to.service) or to.others > len(to.clusters)) for to in (old, new)):
+                continue
+            before, after = (
+                {*to.clusters, *[self._cluster] * to.own} if to else set[str]() for to in (old, new)
+            )
+            for cluster in sorted(before ^ after):
+                yield key, cluster, _SHARED if cluster in after else _WITHDRAWN
+
+    def _add_names(self, change: Change) -> None:
+        for last in (
+            islice(reversed(self._of_names), 4) if change.verdicts[0] in {_SHARED, _WITHDRAWN} else ()
+        ):
+            is_same = (last.cluster, last.verdicts) == (change.cluster, change.verdicts)
+            if is_same and change.time - last.time < _TOGETHER_SECONDS:
+                self._of_names.remove(last)
+                change = replace(change, names=last.names + change.names, count=last.count + change.count)
+                break
+        if len(change.names) > CHANGE_NAMES.value:
+            hit(CHANGE_NAMES)
+        _add(self._of_names, replace(change, names=tuple(sorted(change.names)[: CHANGE_NAMES.value])))
 
     def _of_change(self, name: str, old: CallShare, new: CallShare) -> Diagnostic | None:
         """Judge the change of one cluster's route. Only a change that moves or fails calls is a warning."""
@@ -104,7 +145,7 @@ class History:
             return None
         text = f"it {new.text}" + (f"; its share was {old.percent:g} %" if old.part else "")
         if new.is_called and not old.is_called and old.reason in STANDING_BY and not new.last:
-            is_failover = name in (self._names.troubles or ())
+            is_failover = self._names.status(name).is_trouble
             return badge(
                 Level.WARNING if is_failover else Level.INFO, "takes over", f"it stood by; now {text}"
             )

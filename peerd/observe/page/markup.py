@@ -57,6 +57,11 @@ def style_sheet(css: str) -> Markup:
     return Markup(f"<style>{css}</style>")
 
 
+def script(code: str, seconds: int) -> Markup:
+    """*code* is not escaped, for the same reasons."""
+    return Markup(f'<script data-seconds="{seconds}">{code}</script>')
+
+
 def _parts(content: Iterable[Content]) -> Iterable[str]:
     for part in content:
         if isinstance(part, Markup):

@@ -1,19 +1,24 @@
 """The view of one name: a call as `peerd explain` follows it, the clusters, problems and changes."""
 
 import shlex
+from difflib import get_close_matches
 from functools import partial
 
 from msgspec.structs import replace
 
+from peerd.derive.local.pod_facts import pod_uid
 from peerd.explain.facts import Call, Objects, Served
 from peerd.explain.steps import Destination, Explanation, Result, Step, percent
 from peerd.explain.trace import explain
 from peerd.explain.view import View
+from peerd.limits import PAGE_ROWS
 from peerd.model.address import parse_number
 from peerd.model.authorization import PolicyScope
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.printable import some
+from peerd.model.problems.calls import CallProblem
+from peerd.model.routing import Effect
 from peerd.observe.page import tables, verdicts
 from peerd.observe.page.change_list import draw_changes
 from peerd.observe.page.frame import Facts, document, sentence
@@ -43,8 +48,22 @@ def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -
     nodes = {each.node for each in view.records.workloads.values()}
     lacking = {each.node for each in facts.missing if not each.is_ready}
     view.objects = Objects(ztunnel_nodes=frozenset(nodes - lacking))
-    explanation = _for_readers(explain(call, view))
-    state = verdicts.served_name(served)[0]
+    view.is_page = True
+    explanation, hints = explain(call, view), []
+    # A mistake in the form says nothing about the name.
+    if any(step.code == CallProblem.CallerUnknown.code for step in explanation.steps):
+        hints.append(_about_caller(call, facts))
+        call = replace(call, namespace=served.namespace, pod="")
+        explanation = explain(call, view)
+    if wrong := [
+        step for step in explanation.steps if step.code == CallProblem.NameLacksPort.code and call.port
+    ]:
+        hints.append(f"{wrong[0].text}; {wrong[0].fix}. The first port is shown.")
+        explanation = explain(call := replace(call, port=0), view)
+    elif choice.port and not call.port:
+        hints.append("A port is a number from 1 to 65535. The first port is shown.")
+    explanation, service = _for_readers(explanation), f"Service/{served.namespace}/{served.name}"
+    state = verdicts.served_name(served, known.problems_of(service))[0]
     problems = tables.problems(snapshot, _problems(view, call, served))
     # One cluster never sees the Pods of another, so what is unknown says nothing against a name.
     level = (
@@ -52,17 +71,28 @@ def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -
         if explanation.fails
         else max([Level.OK, state.severity, *(row.level for row in problems.rows)])
     )
+    is_only_explained = explanation.fails and served.effect is not Effect.FAILING
     return document(
         snapshot,
         choice,
         (tables.kind_of_name(served.host, snapshot), served.host),
-        (level, prose(explanation.verdict) if explanation.fails else sentence(state, problems)),
+        (level, prose(explanation.verdict) if is_only_explained else sentence(state, problems)),
         draw(problems, choice) if problems.rows else "",
         draw(_clusters(served, explanation, choice), choice),
         _settings(served),
-        _call(call, explanation, choice, snapshot.cluster),
+        _call(call, explanation, choice, snapshot.cluster, hints),
         draw_changes([each for each in facts.changes if each.concerns(served)], snapshot.taken_at, choice),
     )
+
+
+def _about_caller(call: Call, facts: Facts) -> str:
+    start = pod_uid(facts.snapshot.cluster, call.namespace, "")
+    pods = [uid.removeprefix(start) for uid in list(facts.pods) if uid.startswith(start)][
+        : PAGE_ROWS.value**2
+    ]
+    close = [pod for pod in pods if pod.startswith(call.pod)] or get_close_matches(call.pod[:63], pods, 1)
+    advice = f"Perhaps you mean {call.namespace}/{close[0]}" if close else "Write NAMESPACE/POD"
+    return f"The mesh has no Pod {call.namespace}/{call.pod}. {advice}. The call of any Pod is shown."
 
 
 def _for_readers(explanation: Explanation) -> Explanation:
@@ -99,19 +129,16 @@ def _settings(served: ServedName) -> Content:
     return section("settings", "Settings", fact_list(listed)) if listed else ""
 
 
-def _call(call: Call, explanation: Explanation, choice: Choice, cluster: str) -> Markup:
+def _call(call: Call, explanation: Explanation, choice: Choice, cluster: str, hints: list[str]) -> Markup:
     target = f"{call.host}:{call.port}" if call.port else call.host
     contexts = ",".join(dict.fromkeys((cluster, *(each.cluster for each in explanation.steps))))
     command = ["peerd", "explain", target, "--from", call.pod or "POD", "-n", call.namespace]
     command_text = element("code", shlex.join([*command, "--contexts", contexts]))
-    bad_port = choice.port and not call.port
     return section(
         "call",
         "One call, step by step",
         _form(choice),
-        element("p", "A port is a number from 1 to 65535; the first is shown.", class_="error")
-        if bad_port
-        else "",
+        (element("p", name(hint), class_="hint", role="status") for hint in hints),
         element("ol", map(_step, explanation.steps), class_="steps"),
         element("p", element("b", element("bdi", prose(explanation.verdict)))),
         element("p", "To look at Pods and into other clusters too: ", command_text, class_="note"),
@@ -119,7 +146,7 @@ def _call(call: Call, explanation: Explanation, choice: Choice, cluster: str) ->
 
 
 def _form(choice: Choice) -> Markup:
-    hidden = {"name": choice.name} | ({"refresh": "10"} if choice.refresh else {})
+    hidden = {"name": choice.name} | ({} if choice.refresh else {"refresh": "off"})
     return element(
         "form",
         (element("input", type="hidden", name_=key, value=value) for key, value in hidden.items()),
@@ -165,7 +192,7 @@ def _clusters(served: ServedName, explanation: Explanation, choice: Choice) -> T
 
 def _cluster(destinations: dict[str, Destination], choice: Choice, cluster: ServingCluster) -> Shown:
     destination, verdict = destinations.get(cluster.cluster), verdicts.serving(cluster)
-    if destination is not None and destination.reason != cluster.reason and verdict.severity is Level.OK:
+    if destination is not None and destination.reason != cluster.reason and verdict.severity <= Level.OK:
         verdict = badge(Level.INFO, destination.reason.replace("-", " "), f"it {destination.text}")
     cells = (
         "?" if cluster.healthy is None else f"{cluster.healthy:,}",

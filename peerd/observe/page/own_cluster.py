@@ -18,7 +18,7 @@ from peerd.observe.page.verdicts import badge, draining, istiod, see
 
 _NEW_ROOT = see("roots", "Add a new root to every cluster, then change the CAs.")
 _ROTATE_SAFELY = see(
-    "roots", "Fix the reported cause. `peerd certs rotate --contexts` checks that a step is safe."
+    "roots", "Fix the reported cause. `peerd certs rotate --contexts THIS,OTHER` checks that a step is safe."
 )
 
 

@@ -1,12 +1,13 @@
 """The first view of the page: this cluster, and a table of everything else."""
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from heapq import nlargest
 from itertools import chain
 
 from peerd import __version__
+from peerd.model.call_status import CallState
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.troubles import CallState
+from peerd.model.printable import some
 from peerd.observe.debug import Snapshot
 from peerd.observe.flows import Flow, State, mesh_traffic
 from peerd.observe.mesh import MeshCluster, mesh
@@ -55,7 +56,7 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
         snapshot,
         choice,
         ("Cluster", snapshot.cluster),
-        _summary(own, shown, _about_calls(snapshot)),
+        _summary(snapshot, own, shown),
         _tools(choice, shown),
         *(draw(table, choice) for table in calls),
         _cluster(snapshot, own, _picture(snapshot, clusters, counted.flows)),
@@ -66,36 +67,51 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
 
 def _about_calls(snapshot: Snapshot) -> str:
     """Return the sentences with which the page begins while calls fail or have moved."""
-    verbs = Counter(_VERBS.get(trouble.state, "fail") for trouble in (snapshot.troubles or {}).values())
+    hosts: dict[str, list[str]] = {verb: [] for verb in ("fail", *_VERBS.values())}
+    for key, trouble in sorted(snapshot.troubles.items()):
+        hosts[_VERBS.get(trouble.state, "fail")].append(key.partition("/")[2])
     return "".join(
-        f"Calls to {count:,} name{'s' * (count > 1)} {verb}. "
-        for verb in ("fail", *_VERBS.values())
-        if (count := verbs[verb])
+        f"Calls to {len(names):,} name{'s' * (len(names) > 1)} {verb}: {some(names, most=2)}. "
+        for verb, names in hosts.items()
+        if names
     )
 
 
 def _summary(
-    own: Iterable[tuple[str, Diagnostic]], shown: Sequence[Table], calls: str
+    snapshot: Snapshot, own: Iterable[tuple[str, Diagnostic]], shown: Sequence[Table]
 ) -> tuple[Level, Markup]:
-    """Return the worst level, and one sentence with links to everything of that level."""
+    """Return the worst level, and sentences with links to each faulty peer and to all else of that level."""
     cluster = max(verdict.severity for _, verdict in own)
     levels = [table.levels for table in shown]
-    level = max((cluster, Level.OK, *chain.from_iterable(levels)))
+    failures = (
+        verdicts.calls(to).severity for to in {to.state: to for to in snapshot.troubles.values()}.values()
+    )
+    level = max((cluster, Level.OK, *failures, *chain.from_iterable(levels)))
     if level is Level.OK:
         counts = [_amount(table, each.total()) for table, each in zip(shown[:3], levels, strict=False)]
         return level, join(f"All is well: {', '.join(counts[:-1])} and {counts[-1]}.")
     links = [element("a", "this cluster", href="#cluster")] if cluster is level else []
-    for table, each in zip(shown, levels, strict=True):
+    peers = [row for row in shown[0].rows if row.level >= min(level, Level.WARNING)]
+    if peers:
+        named = (shown[0].show(row.item) for row in nlargest(_FEW, peers, key=lambda row: row.level))
+        text = some([f"{peer.title} ({peer.verdicts[0].state})" for peer in named], len(peers))
+        links.append(element("a", name(f"peer{'s' * (len(peers) > 1)} {text}"), href="#peers"))
+    for table, each in zip(shown[1:], levels[1:], strict=True):
         if each[level]:
             whole = table.id != "problems"  # the table of problems has no healthy rows, so no total is shown
             text = (
                 f"{each[level]:,} of {_amount(table, each.total())}" if whole else _amount(table, each[level])
             )
             links.append(element("a", text, href=f"#{table.id}"))
+    links = links or [element("a", "the calls", href="#calls")]
     # As in "a, b and c".
     between = ["", *[", "] * (len(links) - 2), " and "][: len(links)]
-    opening = f"{calls}Look at " if calls else _OPENINGS[level]
-    return level, join(opening, *zip(between, links, strict=True), ".")
+    calls = _about_calls(snapshot)
+    is_harmless = peers and not (calls or snapshot.not_ready or levels[1][Level.ERROR])
+    ending = ". No calls are known to fail or to have moved." if is_harmless else "."
+    return level, join(
+        f"{calls}Look at " if calls else _OPENINGS[level], *zip(between, links, strict=True), ending
+    )
 
 
 def _amount(table: Table, count: int) -> str:
@@ -108,7 +124,7 @@ def _tools(choice: Choice, shown: Iterable[Table]) -> Markup:
         *((table.id, table.title) for table in shown),
         ("changes", CHANGES_TITLE),
     ]
-    hidden = element("input", type="hidden", name_="refresh", value="10") if choice.refresh else ""
+    hidden = element("input", type="hidden", name_="refresh", value="off") if not choice.refresh else ""
     return element(
         "div",
         element(

@@ -42,14 +42,12 @@ def peer_view(facts: Facts, peer: PeerSnapshot, path: PathFacts, choice: Choice)
 
 def _control_plane(peer: PeerSnapshot, now: float) -> list[tuple[str, Content]]:
     traffic = peer.traffic
+    round_trip = "unknown" if traffic.round_trip is None else f"{1000 * traffic.round_trip:,.0f} ms"
     return [
-        ("Since", age(peer.status.since, now)),
+        ("Since", age(peer.status.lost_at or peer.status.since, now)),
         ("Last heartbeat", age(peer.counts.last_heartbeat, now)),
         ("Control plane at", name(tables.address_of(peer))),
-        (
-            "Its peerd answers in",
-            "unknown" if traffic.round_trip is None else f"{1000 * traffic.round_trip:,.0f} ms",
-        ),
+        ("Its peerd answers in", round_trip) if peer.connected else ("Its peerd", "does not answer"),
         ("Received, sent", f"{size(traffic.received_bytes)}, {size(traffic.sent_bytes)}"),
     ]
 

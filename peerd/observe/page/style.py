@@ -55,6 +55,7 @@ dd p{color:var(--soft);font-size:.9rem;margin:.1rem 0}
 border-top:1px solid var(--line);font-size:.94rem}
 .steps li>*{min-width:0;overflow:clip}.steps small{display:block;color:var(--soft);font-size:.8rem}
 .changes li{grid-template-columns:minmax(4.2rem,max-content) 17rem minmax(0,1fr)}
+.hint{background:var(--info-back);border-radius:8px;padding:.4rem .7rem;margin-bottom:.8rem}
 .call{display:flex;flex-wrap:wrap;gap:.5rem;align-items:center;margin-bottom:.8rem}
 .call label{display:flex;gap:.5rem;align-items:center;white-space:nowrap;min-width:0}
 .call label:first-of-type{flex:0 1 26rem}

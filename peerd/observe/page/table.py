@@ -65,10 +65,10 @@ class Choice:
     """What the reader has chosen: a view, a search text, automatic refresh, and the page of each table."""
 
     def __init__(self, query: Mapping[str, str]) -> None:
-        self.name, self.peer = query.get("name", ""), query.get("peer", "")
+        self.name, self.peer = query.get("name", "").strip(), query.get("peer", "").strip()
         self.caller, self.port = query.get("from", "").strip(), query.get("port", "").strip()
         self.search = query.get("q", "").strip()
-        self.refresh = query.get("refresh", "") == "10"
+        self.refresh = query.get("refresh") != "off"
         self._query = {key: value for key, value in query.items() if value}
 
     def page(self, table: str, pages: int) -> int:
@@ -88,7 +88,7 @@ class Choice:
 
     def view(self, **query: str) -> str:
         """Return the URL of another view. Only the refresh setting stays."""
-        query.setdefault("refresh", "10" if self.refresh else "")
+        query.setdefault("refresh", "" if self.refresh else "off")
         known = {key: value for key, value in query.items() if value}
         return f"/?{urlencode(known)}" if known else "/"
 

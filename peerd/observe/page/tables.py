@@ -1,6 +1,7 @@
 """The tables: calls, peers, shared names, clients, the mesh, problems in objects."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from fractions import Fraction
 from functools import partial
 from operator import attrgetter
 
@@ -8,12 +9,13 @@ from msgspec.structs import replace
 
 from peerd.derive.names.scope import SHARING_LABEL
 from peerd.derive.routing_reports.served_names import ServedNames
+from peerd.explain.steps import percent
 from peerd.limits import PAGE_NAMES, STATUS_NAMES
+from peerd.model.call_status import CallState
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.routing import Reason
-from peerd.model.troubles import CallState
 from peerd.observe.debug import Snapshot, StreamView
 from peerd.observe.mesh import MeshCluster
 from peerd.observe.page import verdicts
@@ -28,16 +30,26 @@ _ORDINARY = "Ordinary name"
 
 def calls(snapshot: Snapshot, choice: Choice) -> Table:
     """List the names that have no endpoint, and then those whose calls have moved. The latest are first."""
-    troubles = snapshot.troubles or {}
+    troubles = snapshot.troubles
 
     def show(key: str) -> Shown:
-        verdict, since = verdicts.of_trouble(troubles[key]), age(troubles[key].since, snapshot.taken_at)
+        verdict, since = verdicts.calls(troubles[key]), age(troubles[key].since, snapshot.taken_at)
         return Shown(key.partition("/")[2], "", (verdict,), (since,), href=choice.view(name=key))
 
     keys = sorted(
         troubles, key=lambda key: (troubles[key].state is CallState.MOVED, -troubles[key].since, key)
     )
-    rows = [Row(troubles[key].state.severity, key, key) for key in keys]
+    # Thousands of names often have the same trouble.
+    examples = {to.state: to for to in troubles.values()}
+    severity = {state: verdicts.calls(to).severity for state, to in examples.items()}
+    rows = [
+        Row(
+            severity[troubles[key].state],
+            " ".join((key, *troubles[key].clusters, *troubles[key].called)),
+            key,
+        )
+        for key in keys
+    ]
     return Table("calls", "Calls", "name", ("Name", "Since"), rows, show, "")
 
 
@@ -77,7 +89,7 @@ def _peer(snapshot: Snapshot, choice: Choice, peer: PeerSnapshot) -> Shown:
     network = peer.counts.info.network if peer.counts.info is not None else peer.remote.network
     place = f"Gateway {peer.key} at {address_of(peer)}" + (f", network {network}" if network else "")
     cells = (
-        age(peer.status.since, now),
+        age(peer.status.lost_at or peer.status.since, now),
         age(peer.counts.last_heartbeat, now),
         *(quality.texts if quality else ("unknown", "unknown")),
         f"{peer.counts.services:,}",
@@ -104,6 +116,14 @@ def refused(peer: PeerSnapshot) -> Table:
     )
 
 
+def served_name(names: ServedNames, key: str) -> ServedName | None:
+    return names.get(key) or names.unpeered(key)
+
+
+def all_keys(names: ServedNames) -> list[str]:
+    return sorted([*names.keys(), *names.unpeered_keys()])
+
+
 def kind_of_name(host: str, snapshot: Snapshot) -> str:
     return _ORDINARY if host.endswith(f".svc.{snapshot.cluster_domain}") else "Global name"
 
@@ -113,19 +133,37 @@ def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
 
     With *link*, the key of an istio-remote Gateway, only the names that come through it are listed.
     """
-    keys, search = names.keys(), choice.search.lower()
+    keys, search = all_keys(names), choice.search.lower()
     if link:
         keys = [key for key in keys if names.has(key, link)]
-    keys.sort(key=lambda key: (search not in key.lower(), kind_of_name(key, snapshot) != _ORDINARY))
+    links = [str(peer.key) for peer in snapshot.peers if search and peer.cluster.lower() == search]
+
+    def is_found(key: str) -> bool:
+        return search in key.lower() or any(names.has(key, each) for each in links)
+
+    keys.sort(key=lambda key: (not is_found(key), kind_of_name(key, snapshot) != _ORDINARY))
+    problems: dict[str, list[Diagnostic]] = {}
+    for problem in snapshot.diagnostics:
+        problems.setdefault(problem.object, []).append(problem)
+
+    def state_of(served: ServedName) -> tuple[Diagnostic, ...]:
+        return verdicts.served_name(served, problems.get(f"Service/{served.namespace}/{served.name}", ()))
+
     rows: list[Row] = []
     room = PAGE_NAMES.value
     for key in keys:
         if room <= 0:
             rows.append(Row(Level.UNKNOWN, key, f"{len(keys) - len(rows):,} more names"))
             break
-        served = names.get(key)
+        served = served_name(names, key)
         if served is not None:
-            rows.append(Row(verdicts.served_name(served)[0].severity, key, key))
+            rows.append(
+                Row(
+                    state_of(served)[0].severity,
+                    " ".join((key, *(to.cluster for to in served.clusters))),
+                    key,
+                )
+            )
             room -= 1 + len(served.clusters)
     command = f"kubectl label service NAME {SHARING_LABEL}"
     empty = f"No Service is shared yet. To share one, run `{command}` in each cluster."
@@ -135,17 +173,23 @@ def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
         "name",
         ("Name", "Healthy endpoints"),
         rows,
-        partial(_shared_name, snapshot, names, choice),
+        partial(_shared_name, snapshot, names, choice, state_of),
         _unless_unknown(snapshot, "No name is imported from it." if link else empty),
     )
 
 
-def _shared_name(snapshot: Snapshot, names: ServedNames, choice: Choice, key: str) -> Shown:
-    served = names.get(key)
+def _shared_name(
+    snapshot: Snapshot,
+    names: ServedNames,
+    choice: Choice,
+    state_of: Callable[[ServedName], Sequence[Diagnostic]],
+    key: str,
+) -> Shown:
+    served = served_name(names, key)
     if served is None:  # this is the row "more names", or the name was removed after the table was made
         return Shown(key, "", (badge(Level.UNKNOWN, "unknown", "search for a name to see it"),), ("",))
     service = f"{kind_of_name(served.host, snapshot)} of Service {served.namespace}/{served.name}"
-    state, href = verdicts.served_name(served), choice.view(name=key)
+    state, href = state_of(served), choice.view(name=key)
     return Shown(served.host, service, state, (_clusters(served),), href=href)
 
 
@@ -162,7 +206,7 @@ def _serving(cluster: ServingCluster) -> Sequence[Content]:
     number = "?" if cluster.healthy is None else f"{cluster.healthy:,}"
     marks = ["stale"] if cluster.stale else []
     if cluster.percent:
-        marks.append(f"gets {cluster.percent:g} %")
+        marks.append(f"gets {percent(Fraction(cluster.percent) / 100)}")
     if cluster.reason not in {Reason.SERVING, Reason.NO_ENDPOINTS, Reason.STALE}:
         marks.append(cluster.reason.replace("-", " "))
     return name(cluster.cluster), " ", element("b", number), f" ({', '.join(marks)})" if marks else ""

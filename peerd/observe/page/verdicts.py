@@ -1,24 +1,25 @@
 """The page's verdicts about each peer, flow, name and client: a state, its reason and what to do."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping
+from itertools import islice
 
 from msgspec.structs import replace
 
+from peerd.derive.routing_reports.call_status import SEE_PROBLEM
+from peerd.model.call_status import WORKS, CallState, CallStatus
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.printable import some
 from peerd.model.problems.checks import CHECKS_PAGE, CheckProblem
-from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.names import ConflictProblem
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, AUTHORIZATION, SHORT_NAMES
-from peerd.model.routing import FAULT_FIXES, Affected, Effect, Reason
+from peerd.model.routing import FAULT_FIXES, Affected, Reason
 from peerd.model.traffic import UNKNOWN, Pair
-from peerd.model.troubles import CallState, Trouble
 from peerd.observe.debug import (
     Snapshot,
     StreamView,
@@ -30,6 +31,7 @@ from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 from peerd.publish.gateway_conditions import Path, PathFacts, connection_problem, path_problem, with_affected
+from peerd.publish.service_conditions import fails_calls
 from peerd.xds.connections import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
@@ -76,6 +78,7 @@ _STATES = {
     PeerState.LIVE: badge(Level.OK, "live"),
     PeerState.SELF: badge(Level.INFO, "this cluster"),
 }
+_RECONNECTING = badge(Level.WARNING, "not connected", "the connection has ended", "peerd dials again at once")
 
 
 class Paths(Record, frozen=True):
@@ -83,7 +86,7 @@ class Paths(Record, frozen=True):
 
     network: str
     paths: dict[ObjectKey, Path]
-    affected: dict[ObjectKey, Affected]
+    affected: Mapping[ObjectKey, Affected]
 
 
 def peer(snapshot: PeerSnapshot, whole: Snapshot | Paths) -> tuple[Diagnostic, ...]:
@@ -126,7 +129,8 @@ def _connection(snapshot: PeerSnapshot) -> Diagnostic:
         advice = "Correct the refused resources in the peer's cluster. `/debug/peers` lists them all."
         return badge(CheckProblem.ImportsRefused.severity, "incomplete", text, advice)
     if (fault := connection_problem(state, error)) is None:
-        return _STATES[state]
+        is_lost = state is PeerState.CONNECTING and snapshot.status.lost_at
+        return _RECONNECTING if is_lost else _STATES[state]
     word = "not connected" if state is PeerState.CONNECTING else state.value
     return of_problem(word, fault)
 
@@ -252,16 +256,26 @@ _WORDS = {
     CallState.NO_ENDPOINTS: "not served",
     CallState.LOSSY: "lossy",
     CallState.MOVED: "moved",
+    CallState.CLOSED: "closed",
+    CallState.OK: "served",
 }
 
 
-def of_trouble(trouble: Trouble) -> Diagnostic:
-    rest = f"; calls go to {some(trouble.called)}" if trouble.state is CallState.MOVED else ""
-    return badge(trouble.state.severity, _WORDS[trouble.state], trouble.cause + rest, trouble.fix)
+def calls(status: CallStatus) -> Diagnostic:
+    """Print the status record of a name."""
+    rest = f"; calls go to {some(status.called)}" if status.state is CallState.MOVED else ""
+    return replace(status.diagnostic(""), state=_WORDS[status.state], message=status.cause + rest)
 
 
-def served_name(name: ServedName) -> tuple[Diagnostic, ...]:
-    found = [of_trouble(name.trouble) if name.trouble else _service(name.clusters, name.effect)]
+def served_name(name: ServedName, problems: Iterable[Diagnostic] = ()) -> tuple[Diagnostic, ...]:
+    """*problems* are those of the name's Service."""
+    found = [calls(name.trouble or WORKS)]
+    if any(to.gateway and to.share and to.reason is not Reason.FARTHER for to in name.clusters):
+        failing = (of_problem("calls fail", each) for each in problems if fails_calls(each))
+        found += (replace(each, severity=Level.ERROR) for each in islice(failing, 1))
+    if stale := [each.cluster for each in name.clusters if each.stale]:
+        text = f"changes in {some(stale)} do not arrive"
+        found.append(badge(Level.WARNING, "stale", text, FAULT_FIXES[Reason.STALE]))
     if name.conflict:
         advice = see(
             "services", "Make the Services equal in all clusters. Until then the oldest Service wins."
@@ -275,7 +289,7 @@ def served_name(name: ServedName) -> tuple[Diagnostic, ...]:
             " how. If it is meant, annotate the Service with `peering.peerd.io/may-differ`.",
         )
         found.append(badge(CheckProblem.PoliciesDiffer.severity, "differs", text, advice))
-    return worst_first(*found)
+    return worst_first(*(each for each in found if each.severity is not Level.OK)) or tuple(found)
 
 
 def serving(cluster: ServingCluster) -> Diagnostic:
@@ -283,55 +297,13 @@ def serving(cluster: ServingCluster) -> Diagnostic:
     reason = cluster.reason
     if reason is Reason.SERVING and cluster.healthy == 0:
         return badge(Level.INFO, "not offered", "it has no ready endpoint that other clusters reach")
+    text = cluster.text or reason.text
     if reason is Reason.SERVING:
-        return badge(Level.OK, "serving")
-    level = Level.INFO if reason in _NO_FAULTS else Level.WARNING
-    return badge(level, reason.replace("-", " "), f"it {reason.text}", _fix([cluster]))
-
-
-def _fix(clusters: Sequence[ServingCluster]) -> str:
-    """Return what to do about the first of *clusters* that has a fault, or ""."""
-    for cluster in clusters:
-        if cluster.reason not in _NO_FAULTS:
-            fix = FAULT_FIXES.get(cluster.reason, "`peerd check` names the object and the field to correct")
-            return fix.format(cluster=cluster.cluster)
-    return ""
-
-
-def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Diagnostic:
-    faults = [f"{each.cluster} {each.reason.text}" for each in clusters if each.reason not in _NO_FAULTS]
-    if effect is Effect.FAILING:
-        return badge(CheckProblem.CallsHaveNoPath.severity, "not reachable", some(faults), _fix(clusters))
-    usable = [cluster for cluster in clusters if cluster.healthy and cluster.share]
-    called = [cluster for cluster in usable if cluster.reason is not Reason.FARTHER] or usable
-    if not called:
-        if any(each.healthy is None for each in clusters):
-            return badge(Level.UNKNOWN, "unknown", "its endpoints are not counted yet")
-        level = ReachProblem.SelectorMatchesNothing.severity  # it may be scaled to zero
-        advice = _fix(clusters) or see(
-            "services", "In each cluster, read the condition Reachable: `kubectl get service NAME -o yaml`."
-        )
-        unused = [f"{found.cluster} {found.reason.text}" for found in clusters if found.healthy]
-        return badge(
-            level, "not served", some(unused) if unused else "no cluster has a healthy endpoint", advice
-        )
-    if lossy := [cluster for cluster in called if cluster.reason is Reason.LOSSY]:
-        return badge(CheckProblem.CallsLosePackets.severity, "lossy", some(faults), _fix(lossy))
-    if effect is Effect.MOVED or any(cluster.reason is Reason.LEFT_OUT for cluster in clusters):
-        word = "moved" if effect is Effect.MOVED else "partly served"
-        text = f"{some(faults)}; calls go to {some([each.cluster for each in called])}"
-        return badge(CheckProblem.CallsAvoidCluster.severity, word, text, _fix(clusters))
-    return _staleness(clusters, called)
-
-
-def _staleness(clusters: Sequence[ServingCluster], called: Sequence[ServingCluster]) -> Diagnostic:
-    if all(each.reason is Reason.STALE for each in called):
-        text = "every cluster that serves it has stopped answering"
-        return badge(Level.ERROR, "stale", text, FAULT_FIXES[Reason.STALE])
-    if stale := [each.cluster for each in clusters if each.stale]:
-        text = f"calls go on, but changes in {some(stale)} do not arrive"
-        return badge(Level.WARNING, "partly stale", text, FAULT_FIXES[Reason.STALE])
-    return badge(Level.OK, "served")
+        return badge(Level.OK, "serving", cluster.text and f"it {text}")
+    if reason in _NO_FAULTS:
+        return badge(Level.INFO, reason.replace("-", " "), f"it {text}")
+    fix = FAULT_FIXES.get(reason, SEE_PROBLEM).format(cluster=cluster.cluster)
+    return badge(Level.WARNING, reason.replace("-", " "), f"it {text}", fix)
 
 
 # -- clients ---------------------------------------------------------------------------------------------

@@ -1,20 +1,18 @@
 """Checks for names whose calls fail or have moved."""
 
-from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, datetime
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
 from peerd.explain.derived import details_of
+from peerd.model.call_status import CallState, CallStatus
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some
-from peerd.model.problems.base import Error, Warn
 from peerd.model.problems.checks import CheckProblem
-from peerd.model.routing import FAULT_FIXES, LOSS_FIX, LOSSY, Effect, Reason
-from peerd.model.troubles import CallState
+from peerd.model.routing import LOSS_FIX, LOSSY
 from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh
 from peerd.operate.check.findings import Line, line_of
-from peerd.operate.pages import NameRow, TroubleRow
+from peerd.operate.pages import NameRow
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import conditions, key_of
 from peerd.publish.service_conditions import BACKEND_CUT_OFF, MOVED, NO_WAY, ROUTED
@@ -24,13 +22,13 @@ _NAMED = 5  # the maximum number of names in a finding's text; its details have 
 _SEE_LINKS = "let somebody who may open a port-forward to peerd run `peerd check`, which says what fails"
 _SEE_PODS = "look at the Service's Pods and routes in each cluster"
 _TOGETHER_SECONDS = 60.0
-_FAILURES: dict[str, Error[str, str] | Warn[str, str]] = {
-    CallState.NO_PATH: CheckProblem.CallsHaveNoPath,
-    CallState.NOT_READY: CheckProblem.CallsHaveNoReadyPod,
-    CallState.LOSSY: CheckProblem.CallsLosePackets,
-    CallState.NO_ENDPOINTS: CheckProblem.CallsHaveNoEndpoint,
+_STATES = {
+    NO_WAY: CallState.NO_PATH,
+    "NoEndpoints": CallState.NO_ENDPOINTS,
+    BACKEND_CUT_OFF: CallState.NO_ENDPOINTS,
+    LOSSY: CallState.LOSSY,
+    MOVED: CallState.MOVED,
 }
-_FAULTS = {reason.value: reason for reason in FAULT_FIXES}
 
 
 def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -40,8 +38,7 @@ def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         yield line_of(written)
         return
     pages = pages or [here.page(AFFECTED_NAMES)]
-    names = [name for page in pages for name in page.names]
-    findings = [*_of_troubles(names), *_of_faults([name for name in names if name.trouble is None])]
+    findings = _of_troubles(name for page in pages for name in page.names)
     yield line_of(sorted(findings, key=worst_first), "no fault of a cluster moves or stops calls")
 
 
@@ -53,75 +50,41 @@ def worst_first(finding: Diagnostic) -> tuple[bool, bool, float]:
 
 def _of_troubles(names: Iterable[NameRow]) -> Iterator[Diagnostic]:
     """Yield one finding for the names that have had the same trouble since about the same time."""
-    oldest: dict[tuple[str, str], tuple[TroubleRow, NameRow]] = {}  # of all replicas
+    oldest: dict[tuple[str, str], tuple[CallStatus, NameRow]] = {}  # of all replicas
     for trouble, name in sorted(((to.trouble, to) for to in names if to.trouble), key=lambda to: to[0].since):
         oldest.setdefault((name.host, trouble.state), (trouble, name))
-    first: dict[tuple[str, str], TroubleRow] = {}
-    groups: dict[TroubleRow, list[NameRow]] = {}
+    first: dict[tuple[str, str], CallStatus] = {}
+    groups: dict[CallStatus, dict[str, tuple[CallStatus, NameRow]]] = {}
     for trouble, name in oldest.values():
         kind = trouble.state, trouble.cause
         if kind not in first or trouble.since - first[kind].since > _TOGETHER_SECONDS:
             first[kind] = trouble
-        groups.setdefault(first[kind], []).append(name)
+        groups.setdefault(first[kind], {})[name.host] = trouble, name
     for trouble, group in groups.items():
-        yield _finding(trouble, sorted(group, key=lambda name: name.host))
-
-
-def _of_faults(names: Iterable[NameRow]) -> Iterator[Diagnostic]:
-    """Yield the findings for names of which peerd tells only the faults of clusters."""
-    groups: dict[TroubleRow, dict[str, NameRow]] = {}
-    for name in names:
-        state = CallState.NO_PATH if name.effect == Effect.FAILING else CallState.MOVED
-        for to in name.clusters:
-            if reason := _FAULTS.get(to.reason):
-                cause, fix = f"{to.cluster} {reason.text}", FAULT_FIXES[reason].format(cluster=to.cluster)
-                trouble = TroubleRow(state, cause, fix, (to.cluster,), to.gateway, called=(), since=0)
-                groups.setdefault(trouble, {})[name.host] = name
-    return (_finding(trouble, list(group.values())) for trouble, group in groups.items())
+        called = {host: group[host][0].called for host in sorted(group)}
+        name, all_called = group[min(group)][1], tuple(sorted(set().union(*called.values())))
+        found = replace(trouble, called=all_called).diagnostic(
+            some(list(called), most=_NAMED), f"{name.namespace}/{name.name}"
+        )
+        details = (f"{host}: calls go to {', '.join(to) or 'no cluster'}" for host, to in called.items())
+        yield replace(found, details=tuple(details))
 
 
 def _by_conditions(here: ClusterFacts) -> Iterator[Diagnostic]:
-    """Yield what the condition `Routed` of Services shows, for when peerd cannot be asked."""
+    """Yield the statuses that the condition `Routed` of Services shows, for when peerd cannot be asked."""
     for tree in here.objects.get("services", ()):
-        routed, name = conditions(tree).get(ROUTED) or {}, key_of(tree)
-        about, reason = (f"Service/{name}", "", name), routed.get("reason")
-        if reason == NO_WAY:
-            problem = CheckProblem.CallsHaveNoPath(*about, _SEE_LINKS)
-        elif reason in {"NoEndpoints", BACKEND_CUT_OFF}:
-            state = CallState.NOT_READY if details_of(tree).unready else CallState.NO_ENDPOINTS
-            problem = _FAILURES[state](*about, _SEE_PODS)
-        elif reason == LOSSY:
-            fix = LOSS_FIX.format(cluster=some(details_of(tree).lossy))
-            problem = CheckProblem.CallsLosePackets(*about, fix)
-        elif reason == MOVED:
-            clusters = some(list(details_of(tree).moved_from)) or "a cluster"
-            problem = CheckProblem.CallsAvoidCluster(*about, clusters, _SEE_LINKS)
-        else:
+        routed = conditions(tree).get(ROUTED) or {}
+        if (state := _STATES.get(routed.get("reason", ""))) is None:
             continue
-        yield replace(problem, reason=routed["message"], since=routed["lastTransitionTime"])
-
-
-def _finding(trouble: TroubleRow, names: Sequence[NameRow]) -> Diagnostic:
-    hosts = some([name.host for name in names], most=_NAMED)
-    where = (
-        f"Gateway/{trouble.gateway}" if trouble.gateway else f"Service/{names[0].namespace}/{names[0].name}"
-    )
-    details = tuple(f"{each.host}: calls go to {', '.join(_called(each)) or 'no cluster'}" for each in names)
-    since = f"{datetime.fromtimestamp(trouble.since, UTC):%Y-%m-%dT%H:%M:%SZ}" if trouble.since else ""
-    if trouble.state != CallState.MOVED:
-        kind = _FAILURES.get(trouble.state, CheckProblem.CallsHaveNoPath)  # a newer peerd has more states
-        problem = kind(where, "", hosts, trouble.fix)
-        return replace(problem, reason=trouble.cause, since=since, details=details)
-    others = ", ".join(sorted({each for name in names for each in _called(name)}))
-    problem = CheckProblem.CallsAvoidCluster(where, "", hosts, some(trouble.clusters), trouble.fix)
-    return replace(
-        problem, reason=trouble.cause, since=since, works=f"the calls, which go to {others}", details=details
-    )
-
-
-def _called(name: NameRow) -> Sequence[str]:
-    if name.trouble is not None:
-        return name.trouble.called
-    usable = [row for row in name.clusters if row.share and row.healthy]
-    nearest = [row for row in usable if row.reason != Reason.FARTHER]
-    return [row.cluster for row in nearest or usable]
+        details, fix = details_of(tree), _SEE_LINKS
+        if state is CallState.NO_ENDPOINTS:
+            state, fix = CallState.NOT_READY if details.unready else state, _SEE_PODS
+        elif state is CallState.LOSSY:
+            fix = LOSS_FIX.format(cluster=some(details.lossy))
+        clusters, since = (
+            tuple(details.moved_from) or ("a cluster",),
+            seconds_of(routed["lastTransitionTime"]),
+        )
+        yield CallStatus(state, routed["message"], fix, clusters, since=since).diagnostic(
+            key_of(tree), key_of(tree)
+        )

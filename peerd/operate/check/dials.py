@@ -15,11 +15,10 @@ from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.links import Link
 from peerd.operate.pages import Dial
 from peerd.operate.trees import conditions
-from peerd.publish.conditions import CONNECTED, DATA_PLANE
+from peerd.publish.conditions import CONNECTED
 from peerd.publish.gateway_conditions import Path, PathFacts, path_problem
 from peerd.transport.dial import Cause, DialStep
 
-_CONDITIONS = {"controlPlane": CONNECTED, "dataPlane": DATA_PLANE}
 _NAMES = {"controlPlane": "control plane", "dataPlane": "gateway"}
 
 
@@ -39,13 +38,17 @@ def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
 
 def _past_the_dial(here: ClusterFacts, link: Link) -> Diagnostic | None:
     """Return a fault that only peerd's probes see: a dial ends at the gateway, and knows no past."""
-    condition = conditions(link.tree).get(DATA_PLANE) or {}
+    condition = link.data_plane
     unseen = [Path.WORKLOADS_UNREACHABLE, Path.GATEWAY_NEEDED, Path.RECOVERING, Path.LOSSY]
     if any((probe := replica.probe(link)) and probe.data_plane is None for replica in here.replicas):
         unseen.append(Path.UNREACHABLE)  # on a flat network, nothing was dialled
     for path in unseen:
         if condition.get("reason") == path.value[0] and (fault := path_problem(PathFacts(path), link.object)):
-            finding = replace(fault, since=condition["lastTransitionTime"], details=(condition["message"],))
+            finding = replace(
+                fault,
+                since=condition["lastTransitionTime"],
+                details=tuple(filter(None, [condition["message"]])),
+            )
             return replace(finding, message=f"{link.peer}: {fault.message}")
     return None
 
@@ -95,7 +98,7 @@ def _remembered(here: ClusterFacts, link: Link, plane: str) -> Diagnostic:
     """Use the Gateway's status for a link that was not dialled. A good status may be outdated."""
     if plane == "dataPlane" and (finding := _past_the_dial(here, link)):
         return finding
-    condition = conditions(link.tree).get(_CONDITIONS[plane]) or {}
+    condition = link.data_plane if plane == "dataPlane" else conditions(link.tree).get(CONNECTED, {})
     if condition.get("status") == "False":
         fix = here.describe(link.tree)
         problem = CheckProblem.AllDialsFail(link.object, "", link.peer, _NAMES[plane], "any address", fix)

@@ -200,8 +200,6 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
             problems[page] = str(error)
             return None
 
-    pages = dict(zip(PAGES, await _in_turns(read, PAGES), strict=True))
-    pages[AFFECTED_NAMES.name] = await read("names", affected="true")
     loop = asyncio.get_running_loop()
     end = loop.time() + _PROBE_SECONDS
 
@@ -214,8 +212,11 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
     links: list[str] = []
     if probes:
         with suppress(PageError):  # the checks report it
-            links = [row.gateway for row in PEERS.decode(pages["peers"] or []) if row.state != "self"]
+            links = [row.gateway for row in PEERS.decode(await read("peers") or []) if row.state != "self"]
     answers = await _in_turns(probe, links)
+    # A dial to a dead peer takes seconds, so the pages are read afterwards.
+    pages = dict(zip(PAGES, await _in_turns(read, PAGES), strict=True))
+    pages[AFFECTED_NAMES.name] = await read("names", affected="true")
     return ReplicaFacts(
         namespace=replica.namespace,
         name=replica.name,

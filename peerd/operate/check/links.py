@@ -138,7 +138,7 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Diagnostic]:
         name, row = next(iter(lost.items()))
         reason = row.reason if len(lost) == len(rows) else f"Pod {name}: {row.reason}"
         works = _kept(here, link, row) if len(lost) == len(rows) else "the other replicas are connected"
-        finding = _disconnected(here, mesh, link, reason, row.since, works=works)
+        finding = _disconnected(here, mesh, link, reason, row.lost_at or row.since, works=works)
         if (fault := connection_problem(PeerState(row.state), row.reason)) is not None:
             finding = replace(finding, severity=fault.severity, code=fault.code)
         if all(_connects_again(here, link, name, each) for name, each in lost.items()):

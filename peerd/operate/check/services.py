@@ -16,6 +16,7 @@ from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import LOSSY
+from peerd.operate.check.conditions_only import is_asked
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.check.missing_links import with_missing_links
@@ -100,7 +101,7 @@ def _service(
 ) -> Iterator[Diagnostic]:
     """Report the problems of one Service.
 
-    A condition says since when a problem lasts. If peerd cannot be asked, it is all that is known.
+    A condition says since when a problem lasts. It may lag, so it counts only if peerd cannot be asked.
     """
     by_type, name = conditions(tree), f"Service/{key_of(tree)}"
     for kind, works in _WORKS.items():
@@ -120,6 +121,8 @@ def _service(
         reported = [*map(finding_of, problems.get((name, kind), ()))]
         # A further problem does not change the condition's time, so only the oldest of them began then.
         since = condition["lastTransitionTime"] if len(reported) <= 1 else ""
+        if not reported and is_asked(here) and condition["reason"] != WAITING:
+            continue  # the problem has ended, or the check `calls` has it
         for each in reported or [
             note(level, f"{name}: {condition['message']}", name, f"status.conditions[{kind}]")
         ]:

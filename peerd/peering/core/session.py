@@ -209,6 +209,7 @@ class PeerStatus(Record, frozen=True):
     state: PeerState = PeerState.CONNECTING
     since: float = 0.0
     last_error: str = ""
+    lost_at: float = 0.0  # when its last connection ended or fell silent; 0 while it has one, or had none
 
 
 class ImpossibleTransitionError(Exception):
@@ -221,4 +222,5 @@ def next_status(status: PeerStatus, event: PeerEvent, now: float, error: str = "
     except KeyError:
         raise ImpossibleTransitionError(f"{event} while {status.state}") from None
     last_error = "" if event is PeerEvent.SYNCED else error or status.last_error
-    return PeerStatus(state, status.since if state is status.state else now, last_error)
+    lost_at = 0.0 if state in CONNECTED else now if status.state in CONNECTED else status.lost_at
+    return PeerStatus(state, status.since if state is status.state else now, last_error, lost_at)

@@ -2,6 +2,7 @@
 
 import msgspec
 
+from peerd.model.call_status import CallStatus
 from peerd.model.federation import Neighbour, PeerInfo, RemotePeer, ServedName, ServingCluster, SharedView
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
@@ -31,10 +32,11 @@ def peer(cluster, state=PeerState.LIVE, error="", **counts):
     )
 
 
-def name(service, *clusters, conflict=""):
+def name(service, *clusters, conflict="", state=None):
     """Return a global name of namespace shop. Each cluster is a tuple (name, healthy endpoints, stale, …)."""
     serving = tuple(ServingCluster(cluster, cluster, *fields) for cluster, *fields in clusters)
-    return ServedName(service, "shop", f"{service}.shop.mesh.internal", serving, conflict)
+    trouble = None if state is None else CallStatus(state, "the cause", "the fix")
+    return ServedName(service, "shop", f"{service}.shop.mesh.internal", serving, conflict, trouble=trouble)
 
 
 def stream(proxy="ztunnel-1.istio-system", *types, kind="workload", **fields):
@@ -59,6 +61,15 @@ class Names:
 
     def get(self, key):
         return self.by_key.get(key)
+
+    def has(self, key, link):
+        return any(each.gateway == link for each in self.by_key[key].clusters)
+
+    def unpeered_keys(self):
+        return []
+
+    def unpeered(self, _key):
+        return None
 
 
 HEALTHY = Snapshot(

@@ -38,10 +38,11 @@ class OnCall:
 
     async def start(self):
         east = self.mesh.east
-        self.names.troubles = self.rig.statuses.calls.troubles
+        self.names.statuses = self.rig.statuses.calls.statuses
         self.rig.statuses.update_names(east.federation.items())
         routes = (((key, to.peer), to) for key, name in east.federation.items() for to in name.unusual)
-        self.history.committed(Commit(1, routes=tuple(routes)), is_starting=True)
+        first = Commit(1, routes=tuple(routes), federation=tuple(east.federation.items()))
+        self.history.committed(first, is_starting=True)
         await self.rig.start(15)
         return self
 
@@ -69,7 +70,7 @@ class OnCall:
 
     @property
     def trouble(self):
-        return self.names.troubles.get(f"shop/{ORDINARY}")
+        return self.rig.statuses.calls.troubles.get(f"shop/{ORDINARY}")
 
     async def routed(self):
         """Return the condition, once it has settled."""
@@ -79,7 +80,7 @@ class OnCall:
 
     def snapshot(self):
         problems = in_view_of_calls(self.mesh.east.diagnostics.values(), self.names.failed_over())
-        return snapshot(troubles=self.names.troubles, diagnostics=tuple(problems))
+        return snapshot(troubles=self.rig.statuses.calls.troubles, diagnostics=tuple(problems))
 
     def page(self):
         return read_page(

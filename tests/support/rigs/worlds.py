@@ -19,6 +19,7 @@ from peerd.model.changes import (
     WrittenWeightChange,
 )
 from peerd.model.mesh import Settings
+from peerd.publish.call_watch import CallWatch
 
 
 class Inputs:
@@ -99,7 +100,7 @@ PARTS = (
     "addresses", "policies", "exports", "flat_exports", "segment_flat_exports", "takeovers", "peers",
     "wanted_hosts", "diagnostics", "generated", "federation", "paths", "gateways", "gateway_listeners",
     "gateway_bridges", "gateway_egress",
-    "gateway_clusters", "gateway_endpoints", "affected", "mirrors", "mirrored",
+    "gateway_clusters", "gateway_endpoints", "mirrors", "mirrored",
     "envoy_pools",
     "mirror_uses", "gateway_pods", "probed_links", "probed_services", "probed_endpoints",
     "routes", "obstacles", "chosen_flat_exports", "importers",
@@ -125,6 +126,14 @@ class Seen:
         if part not in parts:
             raise AttributeError(part)
         return parts[part]
+
+    @property
+    def affected(self):
+        """The counts of each link, as a peerd that has just started has them."""
+        calls = CallWatch(self.info.cluster)
+        calls.update(self.federation.items(), 0)
+        calls.start()
+        return {str(link): counts for link, counts in calls.affected.items()}
 
     def take(self, commit):
         for part, held in self.parts.items():

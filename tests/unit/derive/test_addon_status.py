@@ -9,7 +9,7 @@ import pytest
 from peerd.derive.objects.istiod_flags import installed_flags, istiod_flags
 from peerd.model.changes import IstiodChange, MirrorSyncChange
 from peerd.model.kube.core import Deployment
-from peerd.model.routing import Affected, Probed, ProbedAddress
+from peerd.model.routing import Effect, Probed, ProbedAddress
 from peerd.model.service_details import DETAILS
 from peerd.publish.service_conditions import FEDERATED, ROUTED, service_conditions
 from peerd.publish.service_news import is_gap
@@ -347,7 +347,7 @@ def test_a_peer_gets_calls_only_once_istiod_has_taken_its_mirror():
     world.apply([MirrorSyncChange({"west": True})])
     world.work()
     commit = world.commit()
-    assert dict(commit.affected) == {"istio-system/west": None, "istio-system/north": Affected(moved=2)}
+    assert dict(commit.routes)[f"shop/{ORDINARY}", "istio-system/north"].route.effect is Effect.MOVED
     assert dict(commit.routes)[f"shop/{ORDINARY}", "istio-system/west"].route.part == 1
     assert {name.called for _, name in commit.federation} == {("west",)}
 

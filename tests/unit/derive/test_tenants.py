@@ -18,7 +18,7 @@ from tests.support.builders import random_tenants
 from tests.support.rigs.addon import routed
 from tests.support.rigs.tenants import ADDRESSES, TENANT, Neighbours, seen_by_clients
 
-REPORTS = {"diagnostics", "affected", "probed_links", "wanted_hosts"}  # no proxy or peer gets these
+REPORTS = {"diagnostics", "federation", "probed_links", "wanted_hosts"}  # no proxy or peer gets these
 
 
 def exceptions(record):

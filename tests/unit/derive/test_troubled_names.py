@@ -1,9 +1,9 @@
-"""With an API server, the recorded troubles say which names are affected, and which have failed over."""
+"""In a running peerd, the recorded statuses say which names are affected, and which have failed over."""
 
 import pytest
 
+from peerd.model.call_status import CallState, CallStatus
 from peerd.model.routing import Effect
-from peerd.model.troubles import CallState, Trouble
 from tests.support.rigs.addon import ORDINARY, mesh_of, ours
 from tests.support.rigs.routing import FAILING, NAME, notes
 
@@ -19,9 +19,9 @@ def names():
 
 
 def test_a_name_without_a_recorded_trouble_is_not_affected(names):
-    names.troubles = None
+    names.statuses = None
     assert LOCAL in names.affected()
-    names.troubles = {}
+    names.statuses = {}
     assert (names.affected(), names.get(LOCAL).effect) == ([], Effect.NONE)
 
 
@@ -42,5 +42,5 @@ def test_a_standby_alone_affects_no_name():
 def test_a_service_has_failed_over_if_its_ordinary_name_works_without_our_pods(
     names, key, state, cluster, failed_over
 ):
-    names.troubles = {key: Trouble(state, "cause", "fix", clusters=(cluster,))}
+    names.statuses = {key: CallStatus(state, "cause", "fix", clusters=(cluster,))}
     assert (names.failed_over(), names.affected()) == (failed_over, [key])

@@ -16,7 +16,7 @@ def test_the_warning_begins_at_four_fifths_and_does_not_flap():
 def test_check_names_the_value_to_set():
     (problem,) = MemoryWatch(lambda: 768 << 20, lambda: 700 << 20).problems()
     assert check_of(problem) == "problems"
-    assert finding_of(problem).text.startswith("a replica of peerd")
+    assert finding_of(problem).message.startswith("a replica of peerd")
     assert "resources.limits.memory=1536Mi" in finding_of(problem).fix
 
 

@@ -30,7 +30,7 @@ class Names:
 def test_a_small_mesh_is_one_page():
     page = names_page(Names(), {})
     assert (page["total"], page["next"], len(page["names"])) == (10, "", 10)
-    usual = {"share": 100, "reason": "serving", "percent": None, "rules": []}
+    usual = {"share": 100, "reason": "serving", "percent": None, "rules": [], "text": ""}
     assert msgspec.json.decode(msgspec.json.encode(page["names"][3])) == {
         "exported_to": None,
         "name": "s3",

@@ -9,20 +9,23 @@ import msgspec
 import pytest
 
 from peerd import limits
+from peerd.model.call_status import CallState
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.traffic import Pair
 from peerd.observe.page import frame, page, tables
 from peerd.observe.page.frame import Facts
+from peerd.observe.page.script import SCRIPT
 from peerd.observe.page.style import CSS
 from peerd.observe.page.table import Choice, size
 from peerd.observe.traffic import Traffic
-from peerd.peering.core.session import PeerState
+from peerd.peering.core.session import PeerEvent, PeerState, PeerStatus, next_status
 from peerd.publish.gateway_conditions import Path
 from tests.support.builders.page_facts import DAY, HEALTHY, NAMES, NOW, Names, name, peer, snapshot, stream
 from tests.support.oracles.html_page import read_page
 
 REFUSED = peer("south", PeerState.REFUSED, "the certificate has expired")
 PROBLEM = Diagnostic("Service/shop/a", "spec.ports", "is wrong", "correct it")
+HARMLESS = " No calls are known to fail or to have moved."
 ILL = snapshot(
     peers=(peer("west"), REFUSED, peer("north", PeerState.SYNCING)),
     paths={**HEALTHY.paths, REFUSED.key: Path.REACHED},
@@ -50,13 +53,13 @@ def test_a_healthy_cluster_has_a_summary_of_one_sentence():
 
 def test_the_summary_names_what_is_wrong_and_leads_to_it():
     summary = show(ILL).find(class_="summary error")
-    assert summary.text == "Something is wrong with 1 of 3 peers and 1 object field."
+    assert summary.text == "Something is wrong with peer south (refused) and 1 object field." + HARMLESS
     assert [each["href"] for each in summary.all("a")] == ["#peers", "#problems"]
 
 
 def test_an_unknown_state_is_never_shown_as_good():
     document = show(snapshot(peers=(peer("west", PeerState.SYNCING), peer("north"))))
-    assert document.find(class_="summary unknown").text == "Not known yet: 1 of 2 peers."
+    assert document.find(class_="summary unknown").text == "Not known yet: peer west (syncing)." + HARMLESS
     document = show(snapshot(not_ready="reading Pods", peers=(), streams=()), Names())
     assert document.find(class_="summary error").text == "Something is wrong with this cluster."
     assert "reading Pods" in document.find(id="cluster").text
@@ -65,7 +68,7 @@ def test_an_unknown_state_is_never_shown_as_good():
 
 
 def test_the_worst_comes_first_in_each_table():
-    document = show(ILL, Names(name("a", ("east", 1, False)), name("z", ("east", 0, False))))
+    document = show(ILL, Names(name("a", ("east", 1, False)), name("z", state=CallState.NOT_READY)))
     assert [each.split()[0] for each in rows(document, "peers")] == ["south", "north", "west"]
     assert [each.split()[0] for each in rows(document, "names")] == [
         "z.shop.mesh.internal",
@@ -185,8 +188,8 @@ def test_a_page_number_out_of_range_shows_the_nearest_page(number):
 def test_a_search_filters_each_table_but_not_the_summary():
     document = show(ILL, q="WEST")
     assert [each.split()[0] for each in rows(document, "peers")] == ["west"]
-    assert rows(document, "names") == []
-    assert "1 of 3 peers" in document.find(class_="summary error").text
+    assert [each.split()[0] for each in rows(document, "names")] == ["reviews.shop.mesh.internal"]
+    assert "peer south" in document.find(class_="summary error").text
     assert document.find(id="q")["value"] == "WEST"
 
 
@@ -199,12 +202,16 @@ def test_a_search_finds_names_beyond_those_that_the_page_looks_at(monkeypatch):
     assert [each.split()[0] for each in rows(show(names=names, q="s8"), "names")] == ["s8.shop.mesh.internal"]
 
 
-def test_the_page_refreshes_itself_only_on_request():
-    assert [each for each in show().all("meta") if each["http-equiv"]] == []
-    document = show(refresh="10")
-    assert document.find(http_equiv="refresh")["content"] == "10"
-    assert "Stop refreshing" in next(document.all("footer")).text
-    assert [each for each in show(refresh="0;url=//evil.example").all("meta") if each["http-equiv"]] == []
+def test_the_page_refreshes_itself_until_the_reader_stops_that():
+    assert next(next(show().all("footer")).all("a"))["href"] == "/?refresh=off"
+    assert [len(list(show(refresh=value).all("script"))) for value in ("", "10", "off")] == [1, 1, 0]
+
+
+def test_since_goes_on_when_a_lost_peer_becomes_stale():
+    status = next_status(PeerStatus(PeerState.LIVE), PeerEvent.LOST, NOW - 50, "reset")
+    status = next_status(status, PeerEvent.GREW_STALE, NOW - 5)
+    west = msgspec.structs.replace(peer("west"), status=status)
+    assert "stale 50 s" in show(snapshot(peers=(west,), paths=HEALTHY.paths)).find(id="peers").text
 
 
 # -- hostile text ----------------------------------------------------------------------------------------
@@ -236,7 +243,8 @@ def test_all_text_is_escaped(traffic):
     assert not re.search("[\x00-\x09\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]", text)
     document = read_page(text)
     elements = list(document.all())
-    assert {each.name for each in elements} & {"script", "img", "iframe", "object"} == set()
+    assert {each.name for each in elements} & {"img", "iframe", "object"} == set()
+    assert ["".join(each.content) for each in document.all("script")] == [SCRIPT]
     for each in elements:
         assert not [name for name in each.attributes if name.startswith("on") or name == "style"]
     assert next(document.all("h1")).text.startswith("Cluster </style></td><script>alert(1)</script>")
@@ -260,10 +268,11 @@ def test_nothing_is_loaded_from_elsewhere(facts):
     assert "@import" not in CSS
 
 
-def test_the_policy_allows_the_style_sheet_and_nothing_else():
-    (style,) = show().all("style")
-    digest = b64encode(sha256("".join(style.content).encode()).digest()).decode()
-    assert f"style-src 'sha256-{digest}'" in frame.POLICY
+@pytest.mark.parametrize("kind", ["style", "script"])
+def test_the_policy_allows_the_style_sheet_and_the_script_and_nothing_else(kind):
+    (element,) = show().all(kind)
+    digest = b64encode(sha256("".join(element.content).encode()).digest()).decode()
+    assert f"{kind}-src 'sha256-{digest}';" in frame.POLICY
     assert frame.POLICY.startswith("default-src 'none';")
 
 

@@ -6,11 +6,12 @@ import re
 import msgspec
 import pytest
 
-from peerd.model.diagnostic import Level
+from peerd.model.call_status import CallState
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import PeerInfo
 from peerd.model.problems.checks import CHECKS_PAGE
+from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.resource import ADDRESS, DEBUG
-from peerd.model.routing import Reason
 from peerd.model.traffic import Pair
 from peerd.observe.debug import CertificatesView, PublishingView
 from peerd.observe.mesh import mesh
@@ -46,6 +47,13 @@ def test_connection_to_a_peer(view, level, word):
     (judged,) = judge(view, Path.REACHED)
     assert (judged.severity, judged.state) == (level, word)
     assert level < Level.WARNING or judged.message
+
+
+def test_a_name_is_not_green_while_a_problem_of_its_service_fails_calls_to_peers():
+    code = NetworkPolicyProblem.NetworkPolicyFailsCalls.code
+    dropped = [Diagnostic("Service/shop/a", "", "it drops them", "allow them", code=code)]
+    assert verdicts.served_name(name("a", ("west", 1)), dropped)[0].code == code
+    assert verdicts.served_name(name("a", ("west", 1, False, 0)), dropped)[0].severity is Level.OK
 
 
 def test_every_state_of_a_peer_is_judged():
@@ -93,21 +101,21 @@ def test_an_outdated_address_is_reported():
 
 
 @pytest.mark.parametrize(
-    ("clusters", "conflict", "level", "word"),
+    ("state", "is_stale", "conflict", "level", "word"),
     [
-        ([("east", 1, False), ("west", 0, False)], "", Level.OK, "served"),
-        ([("east", 0, False), ("west", 0, False)], "", Level.WARNING, "not served"),
-        ([("east", 0, False), ("west", None, False)], "", Level.UNKNOWN, "unknown"),
-        ([("east", 1), ("west", 3, False, 0, Reason.LEFT_OUT)], "", Level.WARNING, "partly served"),
-        ([], "", Level.WARNING, "not served"),
-        ([("east", 0, False), ("west", 3, True, 100, Reason.STALE)], "", Level.ERROR, "stale"),
-        ([("east", 0, False), ("west", 3, True)], "", Level.WARNING, "partly stale"),
-        ([("east", 1, False), ("west", 3, True)], "", Level.WARNING, "partly stale"),
-        ([("east", 1, False), ("west", 3, False)], "other ports", Level.ERROR, "conflict"),
+        (None, False, "", Level.OK, "served"),
+        (CallState.NO_ENDPOINTS, False, "", Level.WARNING, "not served"),
+        (CallState.NOT_READY, False, "", Level.ERROR, "not ready"),
+        (CallState.NO_PATH, True, "", Level.ERROR, "not reachable"),
+        (CallState.LOSSY, False, "", Level.ERROR, "lossy"),
+        (CallState.MOVED, False, "", Level.WARNING, "moved"),
+        (CallState.CLOSED, False, "", Level.WARNING, "closed"),
+        (None, True, "", Level.WARNING, "stale"),
+        (None, False, "other ports", Level.ERROR, "conflict"),
     ],
 )
-def test_global_name(clusters, conflict, level, word):
-    judged = verdicts.served_name(name("a", *clusters, conflict=conflict))[0]
+def test_global_name(state, is_stale, conflict, level, word):
+    judged = verdicts.served_name(name("a", ("west", 3, is_stale), conflict=conflict, state=state))[0]
     assert (judged.severity, judged.state) == (level, word)
     assert judged.fix or level < Level.WARNING
 

@@ -45,6 +45,7 @@ class Rig:
         self.east.pull("west", Cluster("west", theirs))
         self.now = NOW
         self.history = History(self, "east", self.east.world.served_names)
+        self.history.committed(Commit(1, federation=tuple(self.east.federation.items())), is_starting=True)
 
     def time(self):
         return self.now
@@ -93,11 +94,11 @@ def items(document, section, tag="li"):
 
 
 async def test_the_tables_lead_to_the_views():
-    document = await Rig().show({"refresh": "10"})
+    document = await Rig().show({"refresh": "off"})
     links = [each["href"] for table in ("peers", "names") for each in document.find(id=table).all("a")]
     assert links == [
-        "/?peer=istio-system%2Fwest&refresh=10",
-        "/?name=shop%2Freviews.shop.mesh.internal&refresh=10",
+        "/?peer=istio-system%2Fwest&refresh=off",
+        "/?name=shop%2Freviews.shop.mesh.internal&refresh=off",
     ]
 
 
@@ -118,8 +119,7 @@ async def test_the_call_of_a_named_pod_is_judged_by_the_policies():
     rig = Rig(REVIEWS, OURS, pod("web", "web", "10.1.0.2", node="n1"), nobody)
     summary = (await rig.show({"name": NAME, "from": "shop/web"})).find(class_="summary error")
     assert "no rule of AuthorizationPolicy shop/shut allows" in summary.text
-    summary = (await rig.show({"name": NAME, "port": "81"})).find(class_="summary error")
-    assert "call port 80" in summary.text
+    assert "call port 80" in (await rig.show({"name": NAME, "port": "81"})).find(class_="hint").text
 
 
 async def test_a_name_shows_only_the_problems_of_policies_that_apply_to_it():
@@ -156,7 +156,7 @@ async def test_hostile_text_stays_text_in_every_view(query, status):
     text = answer.body.decode()
     assert answer.status == status
     assert "&lt;script&gt;" in text
-    assert not any(each in text for each in ("<script", "\u202e", "\x1b"))
+    assert not any(each in text for each in ("<script>", "\u202e", "\x1b"))
 
 
 # -- changes ---------------------------------------------------------------------------------------------
@@ -191,13 +191,22 @@ async def test_every_reason_of_the_routing_decision_is_told(reason):
     assert reason.text in items(await rig.show({}), "changes")[0]
 
 
-def test_our_own_service_is_listed_when_it_fails_and_is_mended_but_not_when_it_is_deleted():
+def test_our_own_service_is_listed_when_it_fails_and_is_mended_and_when_it_is_deleted():
     rig = Rig(REVIEWS, OURS)
     unready = pod("reviews-1", "reviews", "10.1.0.1", node="n1", ready=False)
     for change in (unready, OURS, unready, gone("Service", "shop", "reviews")):
         rig.change(change)
     words = [each.verdicts[0].state for each in rig.history.changes()]
-    assert words == ["not reachable", "mended", "not reachable"]
+    assert words == ["withdrawn", "not reachable", "mended", "not reachable"]
+
+
+def test_services_that_arrive_together_are_one_change():
+    rig = Rig()
+    for name in ("cart", "stock"):
+        rig.change(service(name, GLOBAL))
+    assert [
+        (each.cluster, each.count) for each in rig.history.changes() if each.verdicts[0].state == "shared"
+    ] == [("east", 2)]
 
 
 def test_the_list_is_limited_and_busy_names_do_not_push_out_a_peer():

@@ -3,24 +3,26 @@
 import msgspec
 import pytest
 
+from peerd.derive.routing_reports.call_status import status_of
 from peerd.model.diagnostic import Level
-from peerd.model.federation import ServedName, ServingCluster
-from peerd.model.routing import Effect, Reason
+from peerd.model.federation import FederatedName, ServedName
+from peerd.model.routing import CallShare, ClusterRoute, Reason, effect_of
 from peerd.operate.check.calls import calls
 from peerd.operate.check.catalogue import Check
 from tests.support.builders.checked_facts import cluster, mesh, one, problems, replica
 
-WEST = ServingCluster("west", "istio-system/west", 2)
+STANDBY = ClusterRoute("south", "istio-system/south", CallShare(Reason.FARTHER))
 
 
-def north(share):
-    return ServingCluster("north", "istio-system/north", 2, share=share, reason=Reason.UNREACHABLE)
+def north(share, reason=Reason.UNREACHABLE):
+    return ClusterRoute("north", "istio-system/north", CallShare(reason, share, last=bool(share)))
 
 
-def name(service, effect, *clusters):
-    return msgspec.to_builtins(
-        ServedName(service, "shop", f"{service}.shop.mesh.internal", clusters, "", effect)
-    )
+def name(service, called, *routes):
+    host = f"{service}.shop.mesh.internal"
+    facts = FederatedName(f"shop/{service}", host, False, (), 2, called=called, unusual=routes)
+    status = status_of("east", msgspec.structs.replace(facts, effect=effect_of(routes)))
+    return msgspec.to_builtins(ServedName(service, "shop", host, (), "", status.effect, trouble=status))
 
 
 def lines(*pages):
@@ -35,21 +37,26 @@ def test_without_affected_names_nothing_is_reported():
 
 @pytest.mark.provokes("CallsAvoidCluster")
 def test_moved_calls_are_a_warning_even_if_only_one_replica_moves_them():
-    standby = ServingCluster("south", "istio-system/south", 2, reason=Reason.FARTHER)
-    _, finding = one(lines([], [name("a", Effect.MOVED, north(0), standby, WEST)]))
+    _, finding = one(lines([], [name("a", ("west",), north(0), STANDBY)]))
     assert (finding.severity, finding.message) == (Level.WARNING, "calls to a.shop.mesh.internal avoid north")
     assert (finding.reason, finding.works) == ("north does not answer probes", "the calls, which go to west")
 
 
 @pytest.mark.provokes("CallsHaveNoPath")
 def test_names_without_another_path_are_an_error():
-    _, finding = one(lines([name(f"s{number}", Effect.FAILING, north(100)) for number in range(7)]))
+    _, finding = one(lines([name(f"s{number}", ("north",), north(100)) for number in range(7)]))
     assert (finding.severity, finding.object) == (Level.ERROR, "Gateway/istio-system/north")
     assert finding.message.endswith("s4.shop.mesh.internal and 2 more have no path that works")
     assert len(finding.details) == 7
 
 
 def test_dead_pods_behind_a_gateway_have_their_own_fix():
-    silent = msgspec.structs.replace(north(0), reason=Reason.WORKLOADS_UNREACHABLE)
-    _, finding = one(lines([name("a", Effect.MOVED, silent, WEST)]))
+    silent = north(0, Reason.WORKLOADS_UNREACHABLE)
+    _, finding = one(lines([name("a", ("west",), silent)]))
     assert "ztunnels of north" in finding.fix
+
+
+def test_a_state_that_only_a_newer_peerd_has_is_an_error():
+    row = name("a", ("west",), north(0))
+    row["trouble"]["state"] = "on-fire"
+    assert one(lines([row]))[1].code == "CallsHaveNoPath"

@@ -1,6 +1,7 @@
 """Checks of global services and of the policies that protect them."""
 
 import pytest
+from msgspec.structs import replace
 
 from peerd.model.diagnostic import Level
 from peerd.model.problems.exports import ReachProblem
@@ -69,10 +70,12 @@ def test_problems_that_share_a_condition_have_no_age():
         ([condition("peering.peerd.io/Problem", "True", "it is a label", "NotAsMeant")], Level.WARNING),
     ],
 )
-def test_without_peerds_problems_the_conditions_count(conditions, level):
+def test_conditions_count_only_if_peerd_cannot_be_asked(conditions, level):
     tree = service() | {"status": {"conditions": conditions}}
-    (line,) = lines(services.services, cluster("east", services=(tree,)))
+    asked = cluster("east", services=(tree,))
+    (line,) = lines(services.services, replace(asked, replicas=()))
     assert line.level is level
+    assert lines(services.services, asked)[0].level < Level.WARNING, "the problem may have ended minutes ago"
 
 
 @pytest.mark.parametrize(

@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from peerd.model.call_status import CallState
 from peerd.model.federation import BackendStatus, RouteStatus
 from peerd.model.routing import Health
-from peerd.model.troubles import CallState
 from peerd.publish.call_watch import SCALED_DOWN_SECONDS
 from peerd.publish.service_conditions import ROUTED
 from tests.support.rigs.addon import ORDINARY
