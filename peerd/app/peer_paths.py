@@ -71,6 +71,7 @@ class PeerPaths:
 
     def committed(self, commit: Commit) -> None:
         self._network = commit.network
+        self._prober.pins((link, peer.issuers if peer else ()) for link, peer in commit.peers)
         self._prober.gateways(commit.paths)
         self._prober.links(commit.probed_links)
         if self._probe_failover:

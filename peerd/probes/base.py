@@ -43,8 +43,13 @@ class GatewayConnection(Protocol):
 class Probe(Protocol):
     """Asks who answers at an IP address and port."""
 
-    async def handshake(self, ip: str, port: int, *, is_workload: bool = False) -> tuple[str, ...]:
-        """Return the URI SANs of a gateway or a workload, once it has accepted us. Raises ProbeError."""
+    async def handshake(
+        self, ip: str, port: int, *, is_workload: bool = False, issuers: Sequence[str] = ()
+    ) -> tuple[str, ...]:
+        """Return the URI SANs of a gateway or a workload, once it has accepted us. Raises ProbeError.
+
+        If there are *issuers*, its certificate must come from one of these CAs.
+        """
 
     async def partial_handshake(self, ip: str, port: int) -> None:
         """Hang up at the first byte of the answer. That saves all cryptography. Raises ProbeError."""

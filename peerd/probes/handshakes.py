@@ -7,6 +7,7 @@ refuses only new ones. A TCP connection alone would not notice a load balancer w
 import asyncio
 import os
 import ssl
+from collections.abc import Sequence
 from contextlib import suppress
 
 from peerd.probes.base import GatewayConnection, Probe, ProbeError, SynCount, identity_problem
@@ -34,11 +35,15 @@ class TlsProbe:
     def close(self) -> None:
         self._pool.close()
 
-    async def handshake(self, ip: str, port: int, *, is_workload: bool = False) -> tuple[str, ...]:
+    async def handshake(
+        self, ip: str, port: int, *, is_workload: bool = False, issuers: Sequence[str] = ()
+    ) -> tuple[str, ...]:
         material = self._source.current()
         try:
             tls = await connect(ip, port, material, self._relay)
             try:
+                if issuers and tls.certificate().issuer_key_sha256 not in issuers:
+                    raise ProbeError("its certificate is not from the link's pinned CA")
                 await (greet_workload(tls, material) if is_workload else greet(tls))
             finally:
                 tls.abort()
@@ -81,14 +86,20 @@ def _client_hello(source: TlsSource) -> bytes:
 
 
 async def find_failure(
-    probe: Probe, ip: str, port: int, identity: str | None, *, is_workload: bool = False
+    probe: Probe,
+    ip: str,
+    port: int,
+    identity: str | None,
+    *,
+    is_workload: bool = False,
+    issuers: Sequence[str] = (),
 ) -> str:
     """Return why an address fails, or the empty string. Without *identity*, the handshake is partial."""
     try:
         if identity is None:
             await probe.partial_handshake(ip, port)
             return ""
-        uris = await probe.handshake(ip, port, is_workload=is_workload)
+        uris = await probe.handshake(ip, port, is_workload=is_workload, issuers=issuers)
     except Exception as error:  # noqa: BLE001 (whatever a far end sends, it must not stop peerd)
         return str(error) or type(error).__name__
     return identity_problem(uris, (identity,))

@@ -11,6 +11,7 @@ from typing import TypeVar
 
 import structlog
 
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.limits import PEER_ADDRESSES, PROBED_ADDRESSES, hit
 from peerd.model.address import Workload, parse_ip
 from peerd.model.clock import Clock
@@ -75,6 +76,7 @@ class Prober:
         self._keep_waits_until = 0.0
         self._probe: Probe
         self._links: dict[ObjectKey, LinkResults] = {}
+        self._issuers: dict[ObjectKey, tuple[str, ...]] = {}  # of the pinned links
         self._began: dict[GatewayChecks, float] = {}  # of each running check
         self._slow: dict[ObjectKey, None] = {}  # links whose gateway may still count as slow
         self._tasks = Tasks()  # each is owned by the object that it fills
@@ -131,6 +133,13 @@ class Prober:
             if gateway is not None:
                 addresses[text] = Address(gateway)
                 self._tasks.start(addresses[text], partial(self._follow_address, key, addresses[text]))
+
+    def pins(self, changes: Iterable[tuple[str, tuple[str, ...]]]) -> None:
+        """Receive the CAs that each changed link accepts. Without any, it accepts all."""
+        for link, issuers in changes:
+            self._issuers.pop(key := ObjectKey.parse(link), None)
+            if issuers:
+                self._issuers[key] = issuers
 
     def links(self, changes: Iterable[tuple[str, ProbedLink | None]]) -> None:
         for link, known in changes:
@@ -240,7 +249,12 @@ class Prober:
         identity = str(address.gateway.identity)
 
         async def ask(*, in_part: bool) -> str:
-            attempt = partial(find_failure, self._probe, ip, port, None if in_part else identity)
+            # The address of a node may lead to another cluster, as where private ranges overlap.
+            is_written_balancer = port == HBONE_PORT and not address.gateway.address_from_peer
+            issuers = () if is_written_balancer else self._issuers.get(key, ())
+            attempt = partial(
+                find_failure, self._probe, ip, port, None if in_part else identity, issuers=issuers
+            )
             self._began[checks] = self._clock.monotonic()
             try:
                 if checks.answers and checks.is_slow(self._clock.monotonic(), checks=_STAYS_SLOW):

@@ -38,6 +38,16 @@ async def test_a_handshake_shows_the_servers_identity(gateway, mesh):
     assert uris == (IDENTITY,)
 
 
+async def test_with_a_pin_the_same_identity_from_another_ca_under_our_root_fails(gateway):
+    root = Authority("root")
+    west, staging = Authority("west", root), Authority("staging", root)
+    probe, pin = TlsProbe(FixedTls(west.leaf())), ["0" * 64, west.key_sha256]
+    ports = [await gateway(west), await gateway(staging)]
+    failures = [await find_failure(probe, "127.0.0.1", port, IDENTITY, issuers=pin) for port in ports]
+    assert failures == ["", "its certificate is not from the link's pinned CA"]
+    assert not await find_failure(probe, "127.0.0.1", ports[1], IDENTITY)
+
+
 @pytest.mark.parametrize("is_workload", [False, True])
 async def test_a_server_that_refuses_our_certificate_after_the_handshake_fails(gateway, mesh, is_workload):
     port, probe = await gateway(mesh, roots=Authority("other").pem), TlsProbe(FixedTls(mesh.leaf()))

@@ -9,7 +9,7 @@ from peerd.model.federation import Answers
 from peerd.model.routing import Health, ProbedAddress
 from peerd.probes.base import ProbeError
 from peerd.publish.gateway_conditions import Path
-from tests.unit.probes.virtual import IDENTITY, REFUSE, VANISH, A, B, path, with_rig
+from tests.unit.probes.virtual import IDENTITY, REFUSE, VANISH, WEST, A, B, path, with_rig
 
 
 @with_rig
@@ -39,6 +39,16 @@ async def test_another_identity_is_not_reached(rig):
     )
     await rig.watch(path())
     assert rig.path is Path.REACHED
+
+
+@with_rig
+async def test_an_announced_address_must_show_the_pinned_ca_also_after_a_renewal(rig):
+    """A load balancer in the link needs no such proof, so no renewal can move its calls."""
+    await rig.watch(path(A), path(B, announced=True))
+    for issuers in ("old",), ("new", "old"), ():
+        rig.prober.pins([(str(WEST), issuers)])
+        await asyncio.sleep(2)
+        assert rig.issuers == {A: (), B: issuers}
 
 
 @pytest.mark.parametrize(("fault", "seconds"), [(REFUSE, 0.3), (VANISH, 1.9)])

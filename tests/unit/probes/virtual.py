@@ -52,6 +52,7 @@ class Rig:
     def __init__(self, **options):
         self.asked = []
         self.handshakes = 0
+        self.issuers = {}  # that the last handshake with each IP address demanded
         self.changed = []
         self.answers = {}  # for each IP address: the URIs in its certificate, or how it fails
         self.names = {}
@@ -84,8 +85,9 @@ class Rig:
             raise OSError("no such name")
         return self.names.get(host, [host])
 
-    async def handshake(self, host, port, **_):
+    async def handshake(self, host, port, issuers=(), **_):
         self.handshakes += 1
+        self.issuers[host] = issuers
         return await self.partial_handshake(host, port)
 
     async def partial_handshake(self, host, _port):
