@@ -49,12 +49,11 @@ def _ask_for_cpu(cluster, amount):
 
 
 def _give_class(cluster, name):
-    """Name the gateway's class in its parameters. None leaves it to peerd."""
+    """Name the gateway's class in its parameters."""
     _change(cluster, "peering", f"eastwest.deployment.priorityClassName={json.dumps(name)}")
-    wanted = "system-cluster-critical" if name is None else name
 
     def has_it():
-        return cluster.gateways()[0]["spec"]["template"]["spec"].get("priorityClassName", "") == wanted
+        return cluster.gateways()[0]["spec"]["template"]["spec"].get("priorityClassName", "") == name
 
     until(has_it, "the gateway has its class")
     cluster.settle(cluster.gateways()[0])
@@ -95,7 +94,7 @@ def test_an_upgrade_of_peerd_evicts_no_gateway(team):
 def test_without_the_priority_the_same_upgrade_evicts_the_gateway(team):
     west = team.west
     with ExitStack() as undo:
-        undo.callback(_give_class, west, None)
+        undo.callback(_give_class, west, "system-cluster-critical")
         undo.callback(_ask_for_cpu, west, SMALL_PEERD["requests"]["cpu"])
         _give_class(west, "")
         _fill_and_restart_gateway(west, undo)
