@@ -1,5 +1,7 @@
 """The `peerd` command."""
 
+import sys
+
 import click
 from click.shell_completion import get_completion_class
 
@@ -35,7 +37,15 @@ class _Commands(LazyGroup):
     """Escapes control characters in click's errors, which quote the user's arguments, and answers Ctrl-C."""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        return super().get_command(ctx, _ALIASES.get(cmd_name, cmd_name))
+        name = _ALIASES.get(cmd_name, cmd_name)
+        if name == "demo" or "rich" in sys.modules:
+            return super().get_command(ctx, name)
+        # Only the demo uses rich. structlog would load its 3 MiB for tracebacks that we never print.
+        sys.modules["rich"] = None  # type: ignore[assignment] # Python's way to make an import fail
+        try:
+            return super().get_command(ctx, name)
+        finally:
+            del sys.modules["rich"]
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]

@@ -74,13 +74,12 @@ class FlatExports:
             status = WorkloadStatus.HEALTHY
         # Prefer the ports of our own Service, because the ports of the global name may come from peers.
         own = {entry.service: entry.ports for entry in workload.services}
+        services = (ServicePorts(entry.service, own.get(name.local, entry.ports)) for entry, name in served)
         keys = [key for _, name in served for key in name.label_keys]
         exported = msgspec.structs.replace(
             workload,
             status=status,
-            services=tuple(
-                ServicePorts(entry.service, own.get(name.local, entry.ports)) for entry, name in served
-            ),
+            services=shared(tuple(services)),
             authorization_policies=(),
             waypoint=None,
             network_gateway=None,

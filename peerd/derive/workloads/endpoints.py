@@ -74,6 +74,8 @@ def has_ztunnel(workload: Workload) -> bool:
 
 def by_service(workload: Workload) -> dict[str, Workload]:
     """Return, for each of its services, *workload* as it would be with only that one."""
+    if len(workload.services) == 1:
+        return {workload.services[0].service: workload}
     return {entry.service: replace(workload, services=(entry,)) for entry in workload.services}
 
 

@@ -10,6 +10,8 @@ from collections import Counter
 import pytest
 
 from peerd.derive.incremental.graph import View
+from peerd.derive.workloads.endpoints import by_service
+from peerd.model.address import ServicePorts, Workload
 from peerd.model.changes import ImportChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
@@ -112,3 +114,15 @@ def test_one_more_object_costs_what_it_did(mode, what):
     east.apply(growing.changes(what, range(FEW, FEW + MORE)))
     runs, records = for_each(runs), for_each(stored(engine) - before)
     assert (sum(runs.values()), sum(records.values())) == COSTS[mode, what], f"{runs=}\n{records=}"
+
+
+def test_the_pods_of_a_service_share_the_ports_that_they_export():
+    growing = Growing("addon")
+    growing.east.apply(growing.changes("Pod of a shared Service", range(MORE)))
+    exported = growing.east.flat_exports.values()
+    assert (len(exported), len({id(each.services) for each in exported})) == (MORE, 1)
+
+
+def test_an_index_by_service_does_not_copy_the_workload_of_one_service():
+    workload = Workload("uid", "name", "shop", services=(ServicePorts("shop/reviews", ()),))
+    assert by_service(workload)["shop/reviews"] is workload
