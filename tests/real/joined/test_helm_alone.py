@@ -56,8 +56,10 @@ def _own_root(cluster):
     return "".join(by_hand.roots_of(cluster).partition("-----END CERTIFICATE-----")[:2]) + "\n"
 
 
-def _verdict(team):
-    return json.loads(team.run("peerd status --contexts east,west -o json 2>/dev/null || true"))["verdict"]
+def _is_green(team):
+    """The age of the clusters' Istio says nothing about how peerd was installed."""
+    status = json.loads(team.run("peerd status --contexts east,west -o json 2>/dev/null || true"))
+    return status["success"] and {each["code"] for each in status["problems"]} <= {"IstioLacksSecurityFixes"}
 
 
 def test_two_clusters_join_with_helm_and_kubectl_alone(apart):
@@ -102,7 +104,7 @@ def test_two_clusters_join_with_helm_and_kubectl_alone(apart):
         apart.run(
             "peerd status --contexts east,west --services || true; peerd status --contexts east,west || true"
         )
-        until(lambda: _verdict(apart) == "ok", "`peerd status` is green", 60, pause=5)
+        until(lambda: _is_green(apart), "`peerd status` is green", 60, pause=5)
 
         follow(
             "Let peerd write the files",
