@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.federation import ENVOYS_CAPABILITY, FederatedService, PeerView
 from peerd.model.pod_groups import contradicts
@@ -34,7 +34,7 @@ class Departures:
 
     def __init__(self, engine: Engine, given: GivenWorkloads, summaries: Summaries) -> None:
         self._pods, self._scoped, self._summaries = given.inputs.pods, given.global_services.scoped, summaries
-        exports = summaries.table
+        exports: Collection[str, FederatedService] = summaries.table
         if not given.settings.mode.has_istiod:  # thousands of peers without Envoys would be told for nothing
             callers = engine.filter("peers with Envoys", (given.inputs.views,), _has_envoys)
             exports = engine.while_any(callers, exports)
