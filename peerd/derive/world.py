@@ -31,7 +31,6 @@ from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
 from peerd.derive.differences.differences import Differences
 from peerd.derive.differences.digests import Digests
-from peerd.derive.differences.groups import Groups
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.departures import Departures
@@ -432,7 +431,7 @@ class World:
 
     def _compare_policies(self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers) -> Differences:
         engine = self.engine
-        groups = Groups(engine, given)
+        groups = tables.exports.policy_groups
         digests = Digests(engine, given, groups=groups, summaries=tables.exports)
         self._commit_as("exports", digests.add_to(engine, offers) if given.settings.sends_digests else offers)
         return Differences(engine, given, groups, digests, tables.exports)

@@ -56,10 +56,17 @@ def restriction(label: str, effect: str, where: str = "") -> Diagnostic:
 def _restrict_authorization(spec: Tree, faults: list[Fault]) -> tuple[Tree, str]:
     for targets in ("targetRefs", "targetRef"):
         if spec.get(targets):
-            return {targets: spec[targets]}, "only a waypoint can enforce it, ztunnel does not"
+            return {targets: spec[targets]}, "without an istiod, its Services refuse every caller"
     action = spec.get("action", "ALLOW")
+    if action == "CUSTOM":
+        restricted, effect = _restrict_rules(spec, "DENY", faults)
+        return {**restricted, "action": action}, f"without an istiod, {effect}"
     if action not in {"ALLOW", "DENY"}:
         return {"action": action}, f"ztunnel does not enforce the action {action}"
+    return _restrict_rules(spec, action, faults)
+
+
+def _restrict_rules(spec: Tree, action: str, faults: list[Fault]) -> tuple[Tree, str]:
     rules = list(spec.get("rules", ()))
     widened = [_widen(rule, index, faults) for index, rule in enumerate(rules)]
     if any(_faulty_field(fault.path) or fault.kind is FaultKind.MISPLACED for fault in faults):
@@ -134,7 +141,7 @@ def check_policy(kind: str, tree: Tree) -> Iterator[Fault]:
                 path: Path = ("spec", "portLevelMtls", f"[{port}]")
                 yield Fault(path, FaultKind.INVALID, f"{port!r} is not a port", "write its number")
         return
-    denies = spec.get("action") == "DENY"
+    denies = spec.get("action") in ("DENY", "CUSTOM")
     rules = spec.get("rules")
     for index, rule in enumerate(rules if isinstance(rules, list) else ()):
         for clause, part in (("from", "source"), ("to", "operation"), ("when", "")):

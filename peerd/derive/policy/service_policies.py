@@ -78,6 +78,8 @@ class ServicePolicies:
     def _read(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> _Targeting | None:
         places = places_of(policy) if policy.spec.references else ()
         record, problems = self._convert(ctx, policy) if places else (None, ())
+        if record is not None and policy.spec.doubtful:  # its action and rules are not known
+            record = replace(record, action=Action.DENY, rules=(Rule(),))
         return None if record is None else _Targeting(record, places, problems)
 
     def _check(self, ctx: Context, key: str, _source: str) -> dict[str, Diagnostic]:

@@ -131,9 +131,9 @@ class ServedNames:
         )
 
     def closed_ports(self, service: str) -> tuple[int, ...]:
-        """Return the ports of a local Service on which our gateway lets no peer into its waypoint."""
+        """Return the ports of a local Service that our gateway has closed to peers."""
         export = self._exports.get(service)
-        if export is None or not export.waypoint:
+        if export is None:
             return ()
         return (
             export.protection.closed_ports if export.open_hosts() else tuple(p.number for p in export.ports)

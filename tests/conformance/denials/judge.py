@@ -14,7 +14,10 @@ WRONG_VERSION = "reaches a version that neither route chooses"
 NOT_HEARD = "fails while east has not heard of the first DENY"
 
 _MEETS_BACKEND = "WaypointsInSeries, for the backend of east's own route"
-_WHY_REFUSED = {_MEETS_BACKEND, "RuleRefusesPeers", "WaypointTakenForCaller", "AuthorizerHidesCallers"}
+_SKIPS_NO_ROUTE = "WaypointNotPassed, and PeerRefusesWaypoint in east"
+_WHY_REFUSED = {
+    _MEETS_BACKEND, _SKIPS_NO_ROUTE, "RuleRefusesPeers", "WaypointTakenForCaller", "AuthorizerHidesCallers"
+}  # fmt: skip
 _NAME_CLOSED = "AddedNameClosed, for the called name"
 _WHY_NO_WAY = {
     "RuleMissesPeers", "PortClosedToPeers", "PolicyFieldUnproven", "WaypointHidesCallers",
@@ -67,6 +70,8 @@ def judge(batch, record):
             }
             if question.host != setup.host(name) and "AddedNameClosed" in codes:
                 codes.add(_NAME_CLOSED)
+            if codes >= {"WaypointNotPassed", "PeerRefusesWaypoint"}:
+                codes.add(_SKIPS_NO_ROUTE)
             # A route that only east has must not skip the backend's policies, and the backend says so.
             is_diverted = (setup.traits["route"], setup.traits["route in"]) == ("backend", "east")
             if is_diverted and answer.refuser == "west" and "WaypointsInSeries" in problems[setup.backend]:

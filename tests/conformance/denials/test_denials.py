@@ -30,6 +30,8 @@ HERE = Path(__file__).parent
 RECORDED = HERE / "answers.json.xz"
 CLOSED_PORTS = {28: ("app-14", "backend-14"), 30: ("app-2",), 36: ("app-5",)}
 """West has closed port 80 of these Services. In the recording, east's Envoys still had an endpoint for it."""
+NO_GRANT = {32: "past-waypoint/app-6."}
+"""Only west has a route for this Service. In the recording, east's waypoint still went past it."""
 
 
 def read(path):
@@ -83,6 +85,8 @@ def test_peerd_still_opens_the_ways_that_were_recorded_as_safe(seed):
     derived = Derived(batch)
     closed = {f"east calls {name}.shop.svc.cluster.local" for name in CLOSED_PORTS.get(seed, ())}
     recorded = [way for way in record[batch.way]["open"] if way not in closed]
+    if skipping := NO_GRANT.get(seed):
+        recorded = [way.replace("granted", "enters") if way.startswith(skipping) else way for way in recorded]
     assert derived.open_ways(batch.setups) == recorded, "record real answers anew"
     record[batch.way]["problems"] = [*map(derived.problems, batch.setups)]
     assert_right(judge(batch, record))

@@ -80,7 +80,7 @@ def test_with_a_window_an_edit_costs_at_most_one_request_in_500(both, edit, pods
             assert calls.share(west) > 0.75
 
 
-def test_without_a_window_the_cost_ends_with_its_cause(both):
+def test_without_a_window_only_the_looser_waypoint_is_refused_and_only_until_both_are_equal(both):
     east, west = both
     scale(east, 0)
     with applied_in(both, allow(0)), load.loading(east) as caller:
@@ -90,14 +90,17 @@ def test_without_a_window_the_cost_ends_with_its_cause(both):
             began = time.monotonic()
             first.apply(allow(version))
             time.sleep(LAG)
-            assert routed(east) == "False"
+            assert routed(east) == str(first is west)
             second.apply(allow(version))
             equal = time.monotonic()
             time.sleep(RECOVERY + LAG)
             calls = caller.since(began)
-            last = calls.failed()[-1].began - equal
-            print(f"\n{first} first: the last failure began {last:.1f} s after: {summary(calls)}", end="")
-            assert (last < RECOVERY, routed(east)) == (True, "True")
+            print(f"\n{first} first: {summary(calls)}", end="")
+            if first is west:
+                assert not calls.failed()
+            else:
+                assert calls.failed()[-1].began - equal < RECOVERY
+            assert routed(east) == "True"
 
 
 def test_a_deny_of_west_holds_at_the_end_of_the_window_although_peerd_restarts(both):

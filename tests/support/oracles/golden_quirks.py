@@ -34,6 +34,33 @@ DIRECTORY_QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
 }
 
 
+def _only(**match):
+    return {"matches": [match]}
+
+
+# Where istiod writes a clause that never matches, peerd writes one that always does, and it takes CUSTOM for
+# DENY. No Envoy could enforce these rules instead (wire-contract §4.7).
+POLICY_QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
+    ("authorization-l7-and-targets", "authz-l7/deny-l7"): {
+        "rules": [
+            {"clauses": [_only(destination_ports=[80])]},
+            {"clauses": [{}]},
+            {"clauses": [_only(namespaces=[{"exact": "q"}])]},
+        ]
+    },
+    ("authorization-l7-and-targets", "authz-l7/when-l7-deny"): {
+        "rules": [{"clauses": [_only(namespaces=[{"exact": "z"}]), {}]}]
+    },
+    ("authorization-l7-and-targets", "authz-l7/custom"): {
+        "name": "custom",
+        "namespace": "authz-l7",
+        "scope": "NAMESPACE",
+        "action": "DENY",
+        "rules": [{"clauses": [_only(namespaces=[{"exact": "x"}])]}],
+    },
+}
+
+
 def expected_addresses(case, *, from_directory=True):
     """Return (addresses, versions).
 
@@ -61,7 +88,8 @@ def expected_addresses(case, *, from_directory=True):
 
 
 def expected_policies(case):
-    return {
-        name: golden.normalised(security_pb2.Authorization, tree)
-        for name, tree in golden.expected_of(case)["policies"].items()
-    }
+    policies = golden.expected_of(case)["policies"]
+    for (quirk_case, name), fields in POLICY_QUIRKS.items():
+        if quirk_case == case:
+            policies = policies | {name: policies.get(name, {}) | fields}
+    return {name: golden.normalised(security_pb2.Authorization, tree) for name, tree in policies.items()}

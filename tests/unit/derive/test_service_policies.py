@@ -119,6 +119,10 @@ def test_other_policies_do_not_reach_the_pods(objects):
     assert not refused(east(*objects))
 
 
+def test_a_policy_that_cannot_be_read_refuses_everybody():
+    assert refused(east(policy("p", doubtful=True, **TARGET), policy("q", {}, **TARGET))) == EVERYBODY
+
+
 def test_with_an_istiod_the_rules_stay_as_istiod_writes_them():
     assert not refused(east(deny(of("lab") | PATH, **PODS), policy("p", **TARGET), mode=RunMode.ADDON))
 
