@@ -9,9 +9,10 @@ from collections.abc import Mapping
 from peerd.model.keys import GATEWAY_MANAGED
 
 _OF_INGRESS = "istio.io-gateway-controller"
+INGRESS_LABEL = f"{GATEWAY_MANAGED}={_OF_INGRESS}"
 # The other label would change the selectors of Istio's chart, and Kubernetes refuses that.
 LABEL_FIX = (
-    f"label the gateway's Pods {GATEWAY_MANAGED}={_OF_INGRESS} in their template; in Istio's chart gateway,"
+    f"label the gateway's Pods {INGRESS_LABEL} in their template; in Istio's chart gateway,"
     " add that to the value `labels`"
 )
 

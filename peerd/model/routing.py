@@ -1,8 +1,11 @@
 """What probes find out about the paths to a peer, and where the calls of a global name go (decision D60)."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from enum import IntEnum, StrEnum
 
+from msgspec.structs import replace
+
+from peerd.model.dangers import Danger, Proxies
 from peerd.model.printable import some
 from peerd.model.record import Record
 
@@ -242,6 +245,7 @@ _BROKEN = REFUSALS | {
     Reason.WAYPOINT_DOWN,
     Reason.PARTLY_ROUTED,
 }
+_FOR = {Proxies.ZTUNNELS: " for ztunnels", Proxies.ENVOYS: " for waypoints and gateways"}
 _IDLE = (Reason.NO_ENDPOINTS, Reason.FARTHER)
 _AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE, Reason.PARTLY_TAKEN, Reason.PAST_WAYPOINT}
 
@@ -271,8 +275,8 @@ class CallShare(Record, frozen=True):
     # Its part of all new connections of the name, from 0 to 1, if steering or a partial drain sets it.
     # With 0 and a `share`, its endpoints are in place, but get calls only if no other endpoint can.
     part: float | None = None
-    missing_ports: tuple[int, ...] = ()  # it stands by for ztunnels, because it lacks these ports of ours
-    closed_ports: tuple[int, ...] = ()  # or because it has closed these to this cluster
+    dangers: tuple[Danger, ...] = ()  # it stands by for these, or gets calls despite them
+    left_by: Proxies = Proxies.NONE  # set if only the other kind of proxy calls it
     only_ports: tuple[int, ...] = ()  # it gets only their calls, because no healthier cluster serves them
 
     def weight(self, capacity: int) -> int:
@@ -284,6 +288,23 @@ class CallShare(Record, frozen=True):
     @property
     def is_called(self) -> bool:
         return self.share > 0 and self.part != 0 and self.reason not in _IDLE
+
+    def without(self, danger: Danger) -> "CallShare":
+        """Return the route if the proxies that a *danger* concerns leave the cluster out."""
+        dangers, left_by = (*self.dangers, danger), self.left_by | danger.proxies
+        if left_by is Proxies.ALL:
+            return CallShare(Reason.STANDBY, 0, dangers=dangers)
+        return replace(self, dangers=dangers, left_by=left_by)
+
+    @property
+    def failing(self) -> list[Danger]:
+        """The dangers despite which some proxies call the cluster."""
+        return [to for to in self.dangers if to.proxies & ~self.left_by and (self.left_by or self.is_called)]
+
+    @property
+    def keeping_out(self) -> list[Danger]:
+        """The dangers because of which the cluster stands by."""
+        return [to for to in self.dangers if to not in self.failing]
 
     @property
     def is_called_despite_loss(self) -> bool:
@@ -297,8 +318,20 @@ class CallShare(Record, frozen=True):
     @property
     def text(self) -> str:
         """The end of a sentence that begins with the cluster's name."""
-        if ports := unusable_ports_text(self.missing_ports, self.closed_ports):
-            return f"stands by for ztunnels, because it {ports}"
+        clauses = []
+        if self.keeping_out or self.left_by:
+            why = (f", because {to.cause}, until {to.end}" for to in self.keeping_out)
+            clauses.append(f"stands by{_FOR.get(self.left_by, '')}{' and'.join(why)}")
+        elif (
+            self.part is not None or self.only_ports or self.reason is not Reason.SERVING or not self.failing
+        ):
+            clauses.append(self._share_text)
+        return " and ".join(
+            clauses + [f"fails some calls, because {to.cause}, until {to.end}" for to in self.failing]
+        )
+
+    @property
+    def _share_text(self) -> str:
         if self.only_ports:
             ports = some([str(to) for to in self.only_ports])
             fault = (
@@ -322,15 +355,6 @@ class CallShare(Record, frozen=True):
 
 
 USUAL = CallShare()
-
-
-def unusable_ports_text(missing: Sequence[int], closed: Sequence[int]) -> str:
-    """Return words such as "lacks port 9090", or the empty string if there is no such port."""
-    return " and ".join(
-        words.format(f"port{'s' if len(ports) > 1 else ''} {some([str(port) for port in ports])}")
-        for words, ports in (("lacks {}", missing), ("has closed {} to other clusters", closed))
-        if ports
-    )
 
 
 class ClusterRoute(Record, frozen=True):

@@ -37,8 +37,9 @@ def _kept(old: ClusterRoute | None, new: ClusterRoute) -> ClusterRoute:
         return new
     if new.route.is_called:  # as the last path
         return old if old.route.reason in _FAILING and old.route.part == new.route.part else new
-    is_of_ports = old.route.missing_ports or old.route.closed_ports
-    return old if old.route.reason in {*_FAILING, Reason.LOSSY, *STANDING_BY} and not is_of_ports else new
+    return (
+        old if old.route.reason in {*_FAILING, Reason.LOSSY, *STANDING_BY} and not old.route.dangers else new
+    )
 
 
 def _without_recoveries(routes: Iterable[ClusterRoute]) -> tuple[ClusterRoute, ...]:

@@ -42,6 +42,7 @@ NO_WAY = "NoWay"
 MOVED = "Moved"
 AS_USUAL = "AsUsual"
 BACKEND_CUT_OFF = "BackendCutOff"
+CALLS_FAIL = "CallsFail"
 WAITING = "Waiting"
 CLOSED = "Closed"
 _IN_MESH = "InMesh"
@@ -299,14 +300,29 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
             *(f"{to} {UNREADY}" for to in name.unready),
         )
         return false(ROUTED, reason, _text(left_out) or "; ".join(texts))
-    return _with_backends(
+    told = {(to.cluster, each.cause) for to in name.unusual for each in to.route.dangers}
+    further = [
+        (other, to)
+        for other in names
+        for to in other.unusual
+        if any((to.cluster, each.cause) not in told for each in to.route.dangers)
+    ]
+    causes += [
+        f"by {other.host}, {to.cluster} {to.route.text}" for other, to in further[: STATUS_NAMES.value]
+    ]
+    routed = _with_backends(
         name, reason, [f"calls to {name.host} go to {called}", *causes, *name.routes.other_shares]
     )
+    in_use = (to for other in names if other is name or other.steered_by for to in other.unusual)
+    fails = routed.status == "True" and any(each.is_fault for to in in_use for each in to.route.failing)
+    return false(ROUTED, CALLS_FAIL, routed.message) if fails else routed
 
 
 def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
     """Make `Routed` false while a NetworkPolicy or our own gateway drops calls, or the peer refuses them."""
-    for each in sorted(diagnostics) if routed.status == "True" or routed.reason == LOSSY else ():
+    for each in (
+        sorted(diagnostics) if routed.status == "True" or routed.reason in {LOSSY, CALLS_FAIL} else ()
+    ):
         if reason := fails_calls(each):
             return false(ROUTED, reason, f"{routed.message}; {each.message}")
     return routed

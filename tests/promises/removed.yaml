@@ -23,3 +23,6 @@ The setting steering was a second name of probe-failover, and suggested weights:
 
 Calls no longer pass these policies and routes, so other problems say what is closed:
   problems: [CallersJudgedByAddress, DenyRuleNeedsWaypoint, PolicyReadsAddresses, RoutesBypassed, RoutesSkipped]
+
+A peer with node ports now stands by for Envoys, and the condition Routed says so:
+  problems: [EnvoysDialOtherPort]

@@ -15,6 +15,7 @@ from tests.real.pods import cpu, named, pod_spec
 RELEASE = "release"
 OLD, NEW = ("old-1", "old-2"), ("new-1", "new-2")
 _SECONDS = 20  # for which each state takes calls
+_SETTLED = 5  # seconds after which the proxies know of the canary
 _PORTS = [
     {"name": "http", "port": 80, "targetPort": 8080},
     {"name": "http-metrics", "port": 9090, "targetPort": "metrics"},
@@ -63,13 +64,14 @@ class Release:
     def faults(self, calls, answering, outside_west, drained):
         """Make the release, and return what went wrong with the calls that were answered.
 
-        *calls* returns the calls since a moment, by caller. *answering* has each caller's clusters.
+        *calls* returns the calls since a moment, by caller. *answering* has each caller's clusters
+        from the canary on.
         *drained* returns a context manager.
         """
         for cluster in self._clusters:
             cluster.apply(self.service(_PORTS))
         self.start(self._west, "canary", "canary")
-        faults = self._uneven("with the canary", calls, answering, time.monotonic())
+        faults = self._uneven("with the canary", calls, answering, time.monotonic() + _SETTLED)
         began = time.monotonic()
         for old, new in zip(OLD, NEW, strict=True):
             self.start(self._west, "next", new)

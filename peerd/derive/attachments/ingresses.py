@@ -7,10 +7,12 @@ are named `<kind>/<namespace>/<name>`.
 from collections.abc import Iterable
 
 from peerd.derive.attachments.routes import TrafficObject
+from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.given import Given
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, Selection, SelectorIndex, freeze
 from peerd.derive.local.pod_facts import PodFacts, PodShape
+from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import MANAGED_GATEWAYS
 from peerd.model import keys
 from peerd.model.kube.attached import ISTIO_GATEWAY, Attached
@@ -27,6 +29,7 @@ class GatewayPods(Record, frozen=True, order=True):
     namespace: str
     workload: str
     labels: Labels
+    is_stopping: bool = False  # they still send requests
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.workload}"
@@ -35,7 +38,8 @@ class GatewayPods(Record, frozen=True, order=True):
 class Ingresses:
     """`pods` has all gateways that run."""
 
-    def __init__(self, engine: Engine, given: Given, routes: Collection[str, TrafficObject]) -> None:
+    def __init__(self, engine: Engine, given: Given, traffic: TrafficObjects) -> None:
+        self._traffic = traffic
         self._inputs = inputs = given.inputs
         self.pods = engine.distinct("running gateways of Istio", (inputs.pods,), _gateway_pods)
         selectors = (
@@ -45,13 +49,20 @@ class Ingresses:
         self._selecting = SelectorIndex(engine, "Gateways by selector", selectors, lambda pair: pair[1])
         served = engine.derive_many("Gateways of running gateways", self.pods, self._gateways_of)
         self._by_gateway = engine.index("running gateways by Gateway", served, lambda key, _pods: [key[0]])
-        self._routes = engine.index("routes of gateways by backend", routes, _leads_to)
+        self._routes = engine.index("routes of gateways by backend", traffic.objects, _leads_to)
 
     def that_route_to(self, ctx: Context, host: str) -> set[GatewayPods]:
         """Return the gateways that have a route to *host*."""
         return self.that_run(
             ctx, sorted({to for route in ctx.find(self._routes, host) for to in route.gateways})
         )
+
+    def of_owner(self, ctx: Context, info: ServiceInfo, host: str) -> set[GatewayPods]:
+        """Return the gateways that choose among the endpoints of *host* by a route of the Service's owner."""
+        if info.service.has_waypoint and info.service.ingress_use_waypoint:
+            return set()
+        routes = self._traffic.from_owner(ctx, info, ctx.find(self._routes, host))
+        return self.that_run(ctx, sorted({to for route in routes for to in route.gateways}))
 
     def that_run(self, ctx: Context, gateways: Iterable[str]) -> set[GatewayPods]:
         """Return the Pods that these *gateways* select."""
@@ -94,12 +105,12 @@ def runs_envoy(shape: PodShape) -> bool:
 
 def _gateway_pods(pod: PodFacts) -> list[GatewayPods]:
     shape = pod.shape
-    if _ENVOY_METRICS not in shape.ports or pod.terminating:
+    if _ENVOY_METRICS not in shape.ports:
         return []
     labels = dict(shape.labels)
     if keys.TLS_MODE in labels or labels.get(keys.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
         return []  # a sidecar, a waypoint or an east-west gateway
-    return [GatewayPods(shape.namespace, pod.workload_name, shape.labels)]
+    return [GatewayPods(shape.namespace, pod.workload_name, shape.labels, pod.terminating)]
 
 
 def _istio_selector(_ctx: Context, key: str, gateway: Attached) -> tuple[str, Selection]:

@@ -42,13 +42,13 @@ class ReadyEndpoints:
     """Answers for each local service, by its resource name.
 
     A service's *main* endpoints count wherever one number must stand for all ports. They are the ready ones
-    that have the first served port that is not for metrics.
+    that have the first served port that is not for metrics, nor new (docs/reference/ports.md).
     """
 
     def __init__(
         self, engine: Engine, workloads: Sequence[Collection[str, Workload]], endpoints: Endpoints
     ) -> None:
-        self._publishing = endpoints.global_services.publishing
+        self._names, self._publishing = endpoints.global_services, endpoints.global_services.publishing
         self._services = endpoints.hostnames.table
         sums = engine.aggregate("capacity sums", workloads, capacity_of)
         ready = engine.derive("capacity", sums, self._port_set)
@@ -99,7 +99,7 @@ class ReadyEndpoints:
 
     def main_port(self, ctx: Context, service: str) -> int:
         """Return the port that makes an endpoint a main one, or 0 if none is ready."""
-        return next(iter(self._served(ctx, service, ctx.find(self._ports, service))), 0)
+        return next(iter(self._served(ctx, service, set(ctx.find(self._ports, service)))), 0)
 
     def main(self, ctx: Context, service: str) -> tuple[Capacity, ...]:
         sets = self.sets(ctx, service)
@@ -107,10 +107,23 @@ class ReadyEndpoints:
             return sets[0].capacity if sets else ()
         return capacity_of_port(sets, self.main_port(ctx, service))
 
-    def _served(self, ctx: Context, service: str, kinds: Iterable[frozenset[int]]) -> list[int]:
+    def _served(self, ctx: Context, service: str, kinds: set[frozenset[int]]) -> list[int]:
         """Return the ports of these *kinds* of endpoints, the main one first."""
         info, served = ctx.get(self._services, service), frozenset[int]().union(*kinds)
-        return [port for port in (*(order_of_own(info) if info else ()), *sorted(served)) if port in served]
+        order = order_of_own(info) if info else {}
+        ports = [port for port in (*order, *sorted(served)) if port in served]
+        if info is None or len(kinds) < 2:
+            return ports
+        # While some cluster's Service lacks the first port, our Pods without it are old ones, not workers.
+        common = self._common_ports(ctx, info)
+        of_first = served.intersection(*(kind for kind in kinds if ports[0] in kind))
+        return [port for port in ports if port in common & of_first and not order.get(port)][:1] + ports
+
+    def _common_ports(self, ctx: Context, info: ServiceInfo) -> frozenset[int]:
+        scoped = ctx.get(self._names.scoped, str(info.object))
+        name = ctx.get(self._names.names, scoped.definition.key) if scoped and scoped.definition else None
+        name = name if name and name.peers else ctx.get(self._names.names, info.key)
+        return name.common_ports if name else frozenset()
 
     def _main_first(self, ctx: Context, service: str, kinds: set[frozenset[int]]) -> list[frozenset[int]]:
         if len(kinds) < 2:

@@ -215,7 +215,6 @@ class MirrorNetworks:
         self.diagnostics = engine.union(
             "problems of networks",
             engine.derive_many("networks with several peers", by_network, _check_network),
-            engine.derive_many("gateways on other ports", peers, self._check_port),
             engine.derive_many(
                 "gateways in other IP families", missing_families, self._check_family, joined=(links,)
             ),
@@ -270,14 +269,6 @@ class MirrorNetworks:
         """Return the warning, on our own Gateway, that Envoys call some hostnames without the local hop."""
         where = f"Gateway/{ctx.find(self._own_gateways, ONLY)[0].key}", keys.LOCAL_HOP.field
         return keyed([HopProblem.HopNotForEnvoys(*where, some_of(texts))], "hop of Envoys")
-
-    def _check_port(self, ctx: Context, _cluster: str, peer: _PeerNetwork) -> dict[str, Diagnostic]:
-        """Return a warning if a peer's gateway lacks the HBONE port 15008, which Envoys always dial."""
-        ports = {gateway.address.hbone_mtls_port for gateway in peer.gateways} - {HBONE_PORT}
-        if not ports or (peer.uses_hop and not ctx.get(self._bypassed, ONLY)):
-            return {}
-        where = f"Gateway/{peer.link}", "spec.listeners"
-        return keyed([AddonProblem.EnvoysDialOtherPort(*where, peer.cluster, min(ports))])
 
     def _check_family(self, ctx: Context, link: str, family: str) -> dict[str, Diagnostic]:
         """Return a warning that Envoys cannot use a link's gateway, which lacks their IP *family*.

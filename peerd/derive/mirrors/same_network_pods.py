@@ -19,6 +19,7 @@ from peerd.derive.routing.weights import split_weight
 from peerd.derive.subsets.records import PeerMembers
 from peerd.model import keys
 from peerd.model.address import Locality, Workload, ip_text
+from peerd.model.dangers import Proxies
 from peerd.model.mirror import NO_PORT, Mirrored, MirrorEndpoint, MirrorKey, MirrorPod, MirrorSlice
 from peerd.model.record import Record, shared
 
@@ -210,7 +211,7 @@ def _service_pods(
             weight,
             peer.envoy.is_eligible and bool(in_envoys[pod.uid]),
             1 if counts_once else in_envoys[pod.uid],
-            peer.ztunnel.has_all_ports,
+            not peer.route.left_by & Proxies.ZTUNNELS,
         )
         for pod, weight in split_weight(peer.weight, pods, exact=True)
         if weight

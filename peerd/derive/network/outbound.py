@@ -2,6 +2,7 @@
 
 Its waypoint and the ingress gateways that route to it surely call it. That an ambient Pod of its namespace
 does is a guess. Each of these known callers gets a warning, but a peer is *blocked* only if none reaches it.
+A peer stands by if the waypoint, the owner's ingress, or the Pods of a policy that names ours miss it.
 Nothing here reads a peer's health, so a fail-over judges no policy again.
 """
 
@@ -10,7 +11,7 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from peerd.derive.attachments.ingresses import Ingresses
+from peerd.derive.attachments.ingresses import GatewayPods, Ingresses
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.hop.targets import HopUpstreams
@@ -23,13 +24,15 @@ from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.network.ends import Ends, connections_to_gateways, peer_pod
 from peerd.derive.network.inbound import FIELD, waypoint_pods
+from peerd.derive.network.naming_policies import NamingPolicies
 from peerd.derive.network.openings import Opening, find_openings
 from peerd.derive.network.peer_pods import PeerPodAddresses
 from peerd.derive.network.rules import Direction, Drop, End
 from peerd.derive.problems import keyed
 from peerd.limits import NETWORK_POLICY_DROPS
+from peerd.model.dangers import Danger, Proxies
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.problems.network_policies import NetworkPolicyProblem
+from peerd.model.problems.network_policies import DROPS, NetworkPolicyProblem
 from peerd.model.record import Record
 from peerd.model.routing import ClusterRoute
 
@@ -50,10 +53,14 @@ class _Result(Record, frozen=True):
     failing: frozenset[str]  # these, and those that its waypoint or an ingress gateway misses
     needed: tuple[Opening, ...]  # without these, calls to the `failing` links fail
     guessed: tuple[Opening, ...]  # for Pods that may never call it
+    dangers: dict[str, tuple[Danger, ...]]  # by link
 
 
 class OutboundDrops:
-    """Judges the callers of each Service. `blocked` has the keys of the imports that none of them reaches."""
+    """Judges the callers of each Service. `blocked` has the keys of the imports that none of them reaches.
+
+    `dangers` has the reasons for peers to stand by, by `<namespace>/<name>` and then by link.
+    """
 
     def __init__(
         self,
@@ -66,7 +73,7 @@ class OutboundDrops:
         ingresses: Ingresses,
     ) -> None:
         self._ends, self._exports, self._hop, self._ingresses = ends, exports, hop, ingresses
-        self._names = given.global_services
+        self._names, self._is_addon = given.global_services, given.settings.mode.has_istiod
         self._addresses = PeerPodAddresses(engine, given.inputs)
         self._flat = engine.view(
             "ways of flat imports", self._names.flat_imports, lambda old, new: old.is_direct == new.is_direct
@@ -79,10 +86,17 @@ class OutboundDrops:
         self._ambient = engine.index("ambient Pods by namespace", ambient, lambda _key, end: [end.namespace])
         namespaces = engine.distinct("namespaces with ambient Pods", (ambient,), lambda end: [end.namespace])
         self._namespaces = engine.index("all namespaces with ambient Pods", namespaces, lambda _k, _n: [ONLY])
+        lasting = engine.index(
+            "these Pods, without Jobs",
+            ambient,
+            lambda _key, end: [to.namespace for to in _without_jobs([end])],
+        )
+        self._naming = NamingPolicies(engine, given.inputs, ends, lasting)
         # The Services of a namespace share these answers.
         self._drops = engine.memo("drops on the way to a peer", self._find_drops)
         self._stopped = engine.memo("ambient Pods with such drops", self._find_stopped)
         self._table = engine.derive("dropped calls to peers", self._names.scoped, self._check)
+        self.dangers = engine.derive("dangers of egress", self._table, lambda _c, _k, to: to.dangers or None)
         self.blocked = engine.derive_many(
             "blocked imports",
             self._table,
@@ -96,7 +110,10 @@ class OutboundDrops:
 
         def problems(ctx: Context, _key: str, found: _Result) -> dict[str, Diagnostic]:
             unusual = ctx.find(routes, found.name) if found.failing else ()
-            fails = found.failing - {each.peer for each in unusual if not each.route.is_called}
+            spared = {
+                to.peer for to in unusual if not to.route.is_called or to.route.left_by & Proxies.ENVOYS
+            }
+            fails = found.failing - spared
             warning = NetworkPolicyProblem.NetworkPolicyDropsCaller
             worst = NetworkPolicyProblem.NetworkPolicyFailsCalls if fails else warning
             every = [each.as_problem(worst, found.where, FIELD) for each in found.needed]
@@ -118,6 +135,10 @@ class OutboundDrops:
         hosts = scoped.hosts
         ingresses = [] if waypoints and info.service.ingress_use_waypoint else self._routing_to(ctx, hosts)
         blocked, failing, needed, guessed = set(), set(), list[Drop](), list[Drop]()
+        owners = {pods for host in hosts for pods in self._ingresses.of_owner(ctx, info, host)}
+        envoys = [*waypoints, *self._as_ends(ctx, owners if self._is_addon else ())]
+        named = [] if info.service.has_waypoint else self._naming.callers(ctx, info)
+        dangers: dict[str, tuple[Danger, ...]] = {}
         for link, cluster in sorted((ordinary | of_global_name).items()):
             way = self._way(ctx, (link, key), cluster)
             if waypoints:  # all ambient Pods call through them
@@ -125,6 +146,13 @@ class OutboundDrops:
             else:
                 pods, is_blocked = self._judge_namespace(ctx, info, ingresses, way)
             sure, others = (self._drops_of(ctx, callers, way) for callers in ((*waypoints, *ingresses), pods))
+            of_named, of_envoys = self._drops_of(ctx, named, way), self._drops_of(ctx, envoys, way)
+            if is_blocked and not self._is_addon:  # in mode addon, its rank says more
+                of_named = sure + others
+            if of_named or of_envoys:
+                dangers[link] = (_danger(of_named or of_envoys, Proxies.ALL if of_named else Proxies.ENVOYS),)
+            told = {policy.key for drop in sure + others for policy in drop.policies}
+            guessed += [drop for drop in of_named if told.isdisjoint(to.key for to in drop.policies)]
             if is_blocked:
                 blocked.add(link)
                 sure, others = sure + others, []
@@ -135,13 +163,17 @@ class OutboundDrops:
         if not needed and not guessed:
             return None
         name = info.key if ordinary else scoped.definition.key
-        openings = (tuple(find_openings(drops[: NETWORK_POLICY_DROPS.value])) for drops in (needed, guessed))
-        return _Result(info.where, name, frozenset(blocked), frozenset(failing), *openings)
+        first, second = (tuple(find_openings(to[: NETWORK_POLICY_DROPS.value])) for to in (needed, guessed))
+        return _Result(info.where, name, frozenset(blocked), frozenset(failing), first, second, dangers)
 
     def _routing_to(self, ctx: Context, hosts: Iterable[str]) -> list[End]:
         """Return the ingress gateways that have a route to one of *hosts*."""
-        routed = sorted({pods for host in hosts for pods in self._ingresses.that_route_to(ctx, host)})
-        return [self._ends.of_pods(ctx, each.namespace, each.workload, each.labels) for each in routed]
+        return self._as_ends(
+            ctx, {pods for host in hosts for pods in self._ingresses.that_route_to(ctx, host)}
+        )
+
+    def _as_ends(self, ctx: Context, gateways: Iterable[GatewayPods]) -> list[End]:
+        return [self._ends.of_pods(ctx, to.namespace, to.workload, to.labels) for to in sorted(gateways)]
 
     def _way(self, ctx: Context, key: tuple[str, str], cluster: str) -> _Way:
         """Return the way that the calls of the import *key* take."""
@@ -225,6 +257,15 @@ class OutboundDrops:
             relays = ends.gateways(ctx) if ctx.get(self._hop.in_use, way.link) else ()
             connections = connections_to_gateways(caller, relays, peer.gateways)
         return tuple(drop for connection in connections for drop in ends.drops(ctx, *connection))
+
+
+def _danger(drops: Sequence[Drop], proxies: Proxies) -> Danger:
+    """Name only the first drop. The Service's problems have the others."""
+    first = find_openings(drops[:1])[0]
+    cause = DROPS.format(
+        policies=first.policies, sources=first.sources, port=first.port, destinations=first.destinations
+    )
+    return Danger(cause, "a policy allows them", proxies)
 
 
 def _without_jobs(pods: Iterable[End]) -> Iterator[End]:

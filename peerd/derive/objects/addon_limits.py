@@ -226,17 +226,6 @@ def _of_headless(info: ServiceInfo, imports: list[Import]) -> Iterator[Diagnosti
     yield AddonProblem.HeadlessBehindGateway(*place, some_of(to.origin.cluster for to in behind), cause, fix)
 
 
-def _failing_ports(assignment: LoadAssignment) -> frozenset[int]:
-    """Return the ports whose calls go to a peer that lacks them, or that only idle clusters serve."""
-    name = assignment.name
-    called = [to.facts for to in assignment.peers if to.cluster in assignment.fractions]
-    chooses_by_port = name.is_ordinary and name.has_waypoint
-    failing = frozenset[int]().union(*(to.failing_ports for to in called if not chooses_by_port))
-    if not called or name.serves_locally:
-        return failing
-    return failing | frozenset.intersection(*(to.lacking_ports for to in called))
-
-
 def _check_assignment(_ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
     imports = [peer.facts.imported for peer in assignment.peers]
     where, host, problems = f"Service/{assignment.name.service}", key.partition("/")[2], {}
@@ -246,8 +235,6 @@ def _check_assignment(_ctx: Context, key: str, assignment: LoadAssignment) -> di
         )
     if ambient := [to.cluster for to in assignment.peers if to.status.would_disable_mtls]:
         problems |= keyed([AddonProblem.PeerLacksSidecars(where, "spec.selector", some_of(ambient))])
-    if ports := set(map(str, _failing_ports(assignment))):
-        problems |= keyed([AddonProblem.PortNotInAllPeers(where, "spec.ports", host, some_of(ports))], host)
     is_stuck = assignment.name.preference.stays_on_node and not assignment.name.serves_locally
     if is_stuck and (ready := [to.cluster for to in assignment.peers if to.ready_pods]):
         problems |= keyed([AddonProblem.CallsStayOnNode(where, "spec.internalTrafficPolicy", some_of(ready))])

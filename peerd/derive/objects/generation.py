@@ -157,8 +157,8 @@ class Generation:
             "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod)
         )
         self.diagnostics += [self._services.diagnostics, steering.diagnostics, flags]
-        if waypoints := tables.routing.waypoints:
-            self.diagnostics += IngressLimits(engine, given, tables.ingresses, waypoints).diagnostics
+        if tables.routing.waypoints:
+            self.diagnostics += IngressLimits(engine, given, tables.ingresses, tables.routing).diagnostics
 
     def _add_workload_entries(
         self, targets: Collection[str, EntrySelector], workloads: Collection[str, Workload]

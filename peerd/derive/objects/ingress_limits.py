@@ -12,7 +12,8 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.routing.peer_waypoints import PeerWaypoints
+from peerd.derive.routing.dangers import takes_tunnel
+from peerd.derive.routing.decision import Routing
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import istiod_versions
@@ -22,19 +23,19 @@ from peerd.model.problems.ingress import IngressProblem
 
 
 class IngressLimits:
-    """The gateway's owner is warned at once, and the owner of a Service once a peer has it too."""
+    """The gateway's owner is warned at once, and the owner of a Service while no verdict keeps it at home."""
 
-    def __init__(
-        self, engine: Engine, given: GivenNames, ingresses: Ingresses, waypoints: PeerWaypoints
-    ) -> None:
-        self._waypoints = waypoints
+    def __init__(self, engine: Engine, given: GivenNames, ingresses: Ingresses, routing: Routing) -> None:
+        self._routing = routing
         self._names = given.global_services
         self._flags = given.inputs.istiod
         self._ingresses = ingresses
         unlabelled = engine.index(
             "gateways without the label of an ingress",
             self._ingresses.pods,
-            lambda _key, pods: [pods.namespace] if needs_label(dict(pods.labels)) else [],
+            lambda _key, pods: (
+                [pods.namespace] if needs_label(dict(pods.labels)) and not pods.is_stopping else []
+            ),
         )
         self.diagnostics = (
             engine.derive_many("problems of ingress gateways", unlabelled, _report_gateways),
@@ -56,27 +57,30 @@ class IngressLimits:
         if not (gateways := self._ingresses.that_route_to(ctx, host)):
             return
         where, guarded = (info.where, ATTACHED_FIELD), info.service.has_waypoint
-        far = [to for to in self._called(ctx, info, host) if _takes_tunnel(to)]
+        far = [to for to in self._called(ctx, info, host) if takes_tunnel(to)]
         unable = {str(pods) for pods in gateways if not calls_other_networks(dict(pods.labels))}
-        if far and unable:
-            yield IngressProblem.IngressMissesPeers(*where, some_of(unable), host, _clusters(far))
+        key = f"{info.object.namespace}/{host}"
+        if unable and (called := [to for to in far if not self._is_kept_away(ctx, to, key)]):
+            yield IngressProblem.IngressMissesPeers(*where, some_of(unable), host, _clusters(called))
         bridged = [to for to in far if to.bridge_of_envoys(behind_our_waypoint=guarded) is Way.FROM_SIDECARS]
         if bridged and INGRESS_TAKES_BRIDGE.affects_any(istiod_versions(ctx.get(self._flags, ONLY))):
             names = some_of(set(map(str, gateways)))
             yield IngressProblem.IngressTakesBridge(*where, names, host, _clusters(bridged))
 
+    def _is_kept_away(self, ctx: Context, to: Import, key: str) -> bool:
+        """Return whether the peer gets no requests of Envoys, because the owner has such a gateway."""
+        backend, route = self._routing.backends.get(ctx, to, key), self._routing.route(ctx, to, key)
+        return any(
+            each.stops_subsets and each not in route.failing for each in (backend.dangers if backend else ())
+        )
+
     def _called(self, ctx: Context, info: ServiceInfo, host: str) -> list[Import]:
         """With `ingress-use-waypoint`, a gateway calls our waypoint, and the peers that stand in for it."""
         guarded = info.service.has_waypoint
-        if guarded and info.service.ingress_use_waypoint:
-            return self._waypoints.stand_ins(ctx, info)
+        if guarded and info.service.ingress_use_waypoint and self._routing.waypoints:
+            return self._routing.waypoints.stand_ins(ctx, info)
         imports = self._names.offers_of(ctx, f"{info.object.namespace}/{host}")
         return [to for to in imports if to.admits_envoys(behind_our_waypoint=guarded)]
-
-
-def _takes_tunnel(imported: Import) -> bool:
-    """Pods on our network, and Pods with a sidecar, are called without a tunnel to the peer's gateway."""
-    return not imported.is_direct and bool(imported.service.capacity or not imported.service.sidecars)
 
 
 def _clusters(imports: list[Import]) -> str:

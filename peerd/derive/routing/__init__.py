@@ -4,6 +4,7 @@ Data runs in one direction:
 
 1. Facts. backends.py describes each *import* (one service of one peer) by Pods, health, drain and verdict.
    own_pods.py, port_plans.py and steering_policies.py add our own Pods, the main port and the annotations.
+   dangers.py finds the peers in which some calls would fail.
 2. Shares. `shares` (shares.py) is a pure function of these facts. decision.py calls it, and keeps the result.
 3. An encoder. For peerd's own ztunnels, weights.py gives endpoints a weight where that is needed. In mode
    addon, `assign_load` (rules.py) finds the endpoints and whole weights that istiod can express.

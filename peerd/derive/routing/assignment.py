@@ -18,6 +18,7 @@ from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.routing.traffic_distribution import Preference
 from peerd.derive.routing.weights import split_weight
 from peerd.model.address import Locality, Workload
+from peerd.model.dangers import Proxies
 from peerd.model.federation import Capacity, count_healthy
 from peerd.model.mirror import MirrorService
 from peerd.model.record import Record
@@ -52,8 +53,8 @@ class HopFacts(Record, frozen=True):
     """What decides whether the calls of a hostname can use the hop, our own east-west gateway."""
 
     is_waypoint: bool  # the Service is itself a waypoint
-    rule: TrafficObject | None  # a route or DestinationRule that needs Envoy's own choice of a cluster
-    identities: tuple[str, ...]  # of the local Pods
+    rule: str  # a DestinationRule or setting that needs Envoy's own choice of a cluster
+    identities: tuple[str, ...] = ()  # of the local Pods
 
 
 class LocalWeights(Record, frozen=True):
@@ -103,6 +104,7 @@ class NameFacts(Record, frozen=True):
     scale: int = 1  # of all weights, so that what a partial drain leaves is a whole number
     is_steered: bool = False  # also by a `min-ready` that is met, which has no `plan`
     has_replaced_pods: bool = False  # ours count as none, but istiod gives them the calls of their ports
+    needed_ports: frozenset[int] = frozenset()  # as in `PortPlan`
     local_weights: LocalWeights = LocalWeights()
     requests: EnvoyRequests = NO_REQUESTS  # by the owner's routes; known only with rules or steering
 
@@ -168,9 +170,6 @@ class PeerServiceFacts(Record, frozen=True):
     can_use_hop: bool  # the hop knows it, and only its health, a drain or steering could keep calls from it
     uses_hop: bool  # the calls to this peer go through the hop now
     missing_family: str = ""  # the only IP family of some Envoy, if the peer's gateway has no such address
-    lacking_ports: frozenset[int] = frozenset()  # only other clusters serve these (port_plans.py)
-    failing_ports: frozenset[int] = frozenset()  # those of them on which ztunnels would call it
-    is_replaced: bool = False  # it stands by for that reason
     lacks_main_port: bool = False
 
 
@@ -182,19 +181,6 @@ class EntryAssignment(Record, frozen=True):
     keeps_locality: bool
     is_switched: bool  # its network loses its gateway while a healthier peer exists
     is_selected: bool  # a ServiceEntry selects it: the hostname is mixed, or no local Pod serves it
-
-
-class ZtunnelAssignment(Record, frozen=True):
-    """What only ztunnels need to know about a peer. Their weight is `PeerAssignment.ztunnel_weight`."""
-
-    # The local ports that the peer lacks. ztunnels would call them there too, so only Envoys get the peer.
-    missing_ports: tuple[int, ...] = ()
-    closed_ports: tuple[int, ...] = ()  # the same for the ports that the peer has closed to this cluster
-
-    @property
-    def has_all_ports(self) -> bool:
-        """Whether the peer accepts calls on each port of the local Service."""
-        return not (self.missing_ports or self.closed_ports)
 
 
 class EnvoyAssignment(Record, frozen=True):
@@ -241,7 +227,6 @@ class PeerAssignment(Record, frozen=True):
     pods: tuple[Workload, ...]
     is_mirrored: bool  # the peer's mirror lists the Service
     may_overlap: bool  # there is no local Pod, and the peer could take calls (peerd/mirror/overlap.py)
-    ztunnel: ZtunnelAssignment
     envoy: EnvoyAssignment
     status: AssignmentStatus
     hop: HopAssignment = HopAssignment()
@@ -287,7 +272,7 @@ class PeerAssignment(Record, frozen=True):
     @property
     def ztunnel_weight(self) -> int:
         """The peer's weight in ztunnels, which also count Pods that are mirrored only for their identity."""
-        if not self.ztunnel.has_all_ports:
+        if self.route.left_by & Proxies.ZTUNNELS:
             return 0
         return self.weight if self.is_direct or not self.weight else max(self.weight, self.min_pods)
 

@@ -1,6 +1,7 @@
 """Describes each peer's service as a `Backend` for each of its hostnames: the facts that `shares` needs.
 
-Nothing here compares two clusters. A new reason to close a peer, or to let it stand by, goes into `_verdict`.
+Nothing here compares two clusters. A new reason to close a peer goes into `_verdict`, and a new reason why
+calls would fail there into dangers.py.
 """
 
 from collections.abc import Iterator
@@ -13,13 +14,15 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
-from peerd.derive.routing.shares import Backend, Rank, Verdict
+from peerd.derive.routing.shares import Backend, Rank
+from peerd.model.dangers import Danger, Proxies, Verdict
 from peerd.model.federation import count_healthy
 from peerd.model.record import shared
 from peerd.model.routing import WHOLE, Health, Reason
 
 ImportKey = tuple[str, str]  # the link, and the service's `<namespace>/<name>`
 NamedBackends = tuple[tuple[str, Backend], ...]  # each after its `<namespace>/<host>`
+NamedDangers = tuple[tuple[str, tuple[Danger, ...]], ...]
 
 _OF_HEALTH = {
     Health.GOOD: (Rank.HEALTHY, None),
@@ -49,13 +52,15 @@ class Backends:
         waypoints: PeerWaypoints | None,
         pod_policies: PodPolicies,
         blocked: Collection[ImportKey, bool],
+        dangers: Collection[ImportKey, NamedDangers],
         merged: Collection[str, ServiceInfo],
     ) -> None:
         self._names = names = given.global_services
         self._is_addon = given.settings.mode.has_istiod
         self._waypoints, self.blocked, self._merged = waypoints, blocked, merged
         self._pod_policies = pod_policies
-        joined = names.taken_over, names.flat_endpoints, blocked
+        self.dangers = dangers
+        joined = names.taken_over, names.flat_endpoints, blocked, dangers
         self.table = engine.derive("backends", names.imports, self._of_import, joined=joined)
         self.pools = engine.tally("pools of backends", self.table, _pools)
         self._present = engine.view("names with a pool", self.pools, lambda _old, _new: True)
@@ -73,9 +78,10 @@ class Backends:
         place = imported.origin.peer, imported.service.resource_name
         arrived = ctx.get(self._names.flat_endpoints, place) if imported.is_direct else None
         is_blocked = self.is_blocked(ctx, imported)
-        return self._backend(
+        backend = self._backend(
             ctx, imported, key, arrived.amount if arrived else 0, is_blocked=is_blocked, sidecars=for_sidecars
         )
+        return backend if for_sidecars else _with_dangers(backend, key, ctx.get(self.dangers, place))
 
     def is_blocked(self, ctx: Context, to: Import) -> bool:
         return (
@@ -108,7 +114,8 @@ class Backends:
         named = [
             (key, self._backend(ctx, imported, key, arrived, is_blocked=bool(is_blocked))) for key in keys
         ]
-        return tuple(named) or None
+        dangers = ctx.same(self.dangers)
+        return tuple((key, _with_dangers(to, key, dangers)) for key, to in named) or None
 
     def _backend(
         self, ctx: Context, to: Import, key: str, arrived: int, *, is_blocked: bool, sidecars: bool = False
@@ -164,6 +171,11 @@ class Backends:
         )
 
 
+def _with_dangers(to: Backend, key: str, dangers: NamedDangers | None) -> Backend:
+    own = dict(dangers).get(key) if dangers else None
+    return shared(to._replace(dangers=to.dangers + own)) if own else to
+
+
 def by_health(imported: Import, pods: int = 0, *, is_blocked: bool = False) -> Backend:
     """Return an import as an open backend with these *pods*, its rank and its drain."""
     origin = imported.origin
@@ -187,12 +199,15 @@ def fault_of(imported: Import) -> Reason | None:
 def _pools(named: NamedBackends) -> Iterator[tuple[str, Backend, int]]:
     for key, to in named:
         if to.pods and to.verdict is not Verdict.CLOSED:
-            yield key, _pool(to.rank, to.keeps and WHOLE, to.verdict), to.pods
+            kinds = frozenset((each.proxies, each.verdict) for each in to.dangers)
+            yield key, _pool(to.rank, to.keeps and WHOLE, to.verdict, kinds), to.pods
 
 
 @lru_cache
-def _pool(rank: Rank, keeps: int, verdict: Verdict) -> Backend:
-    return Backend(f"pool {rank} {keeps} {verdict}", rank=rank, keeps=keeps, verdict=verdict)
+def _pool(rank: Rank, keeps: int, verdict: Verdict, kinds: frozenset[tuple[Proxies, Verdict]]) -> Backend:
+    dangers = tuple(Danger("", "", *kind) for kind in sorted(kinds))
+    link = f"pool {rank} {keeps} {verdict} {sorted(kinds)}"
+    return Backend(link, rank=rank, keeps=keeps, verdict=verdict, dangers=dangers)
 
 
 def stand_in_key(key: str) -> str:

@@ -20,17 +20,23 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.problems import keyed
-from peerd.derive.routing.backends import Backends, ImportKey, NamedBackends, stand_in_key
+from peerd.derive.routing.backends import Backends, ImportKey, NamedBackends, NamedDangers, stand_in_key
 from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.own_pods import OwnPods
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
 from peerd.derive.routing.port_plans import PortPlan
-from peerd.derive.routing.port_shares import PortShares, routes_of_all_ports, shares_by_port
+from peerd.derive.routing.proxy_shares import (
+    PortShares,
+    routes_of_all_ports,
+    shares_by_port,
+    shares_of_proxies,
+)
 from peerd.derive.routing.shares import NO_STEERING, Backend, shares
 from peerd.derive.routing.steering_plan import SteeringPlan, plan_of
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.traffic_distribution import Preferences
 from peerd.model.address import Mode, ServicePorts
+from peerd.model.dangers import Verdict
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.record import Record, shared
@@ -74,6 +80,7 @@ class Routing(OwnPods):
         mixed: MixedNames,
         istiod_has_ours: Callable[[Context, str], bool],
         blocked: Collection[ImportKey, bool],
+        dangers: Collection[ImportKey, NamedDangers],
         preferences: Preferences,
     ) -> None:
         is_addon, self._cluster = given.settings.mode.has_istiod, given.settings.cluster_id
@@ -86,6 +93,7 @@ class Routing(OwnPods):
             waypoints=self.waypoints,
             pod_policies=exports.pod_policies,
             blocked=blocked,
+            dangers=dangers,
             merged=mixed.merged,
         )
         self.has_waypoint = self.backends.has_waypoint
@@ -96,7 +104,7 @@ class Routing(OwnPods):
             exports=exports,
             steering=steering,
             istiod_has_ours=istiod_has_ours,
-            places=preferences.places if is_addon else None,
+            merged=mixed.merged,
         )
         unusual = engine.filter("unusual backends", (self.backends.table,), _is_unusual)
         drained = engine.distinct("partly drained names", (unusual,), _partly_drained)
@@ -133,11 +141,15 @@ class Routing(OwnPods):
         found = ((name, routes[name.service].route if name.service in routes else USUAL) for name in names)
         return [with_ports(name, to.only_ports) if to.only_ports else name for name, to in found if to.share]
 
-    def unsteered_route(self, ctx: Context, imported: Import, key: str) -> CallShare:
+    def unsteered_route(
+        self, ctx: Context, imported: Import, key: str, *, heeds_dangers: bool = False
+    ) -> CallShare:
         """Return the route that a peer would have without steering, if its import were this one."""
-        backend = self.backends.of(ctx, imported, key)
+        backend, ports = self.backends.of(ctx, imported, key), ctx.get(self.ports.table, key)
+        dangers = (ports.backend(backend) if ports else backend).dangers if heeds_dangers else ()
+        backend = backend._replace(dangers=tuple(to for to in dangers if to.verdict is Verdict.STANDBY))
         route = self._pooled_route(ctx, imported, key, backend)
-        return _unless_replaced(route, backend.link, ctx.get(self.ports.table, key))
+        return ports.route(backend.link, route) if ports else route
 
     def route_to_sidecars(self, ctx: Context, imported: Import, key: str) -> CallShare:
         """Return the share of a peer's Pods with a sidecar. Steering does not apply to them."""
@@ -217,12 +229,10 @@ class Routing(OwnPods):
                 by_port = shares_by_port(backends, steering, ports)
                 routes = routes_of_all_ports(by_port)
             else:
-                replaced = ports.replaced if ports else ()
-                backends = [to._replace(pods=0) if to.link in replaced else to for to in backends]
-                by_port = [PortShares(frozenset(), shares(backends, steering))]
-                routes = {
-                    link: _unless_replaced(to, link, ports) for link, to in by_port[0].shares.routes.items()
-                }
+                backends = list(map(ports.backend, backends)) if ports else backends
+                result = shares_of_proxies(backends, steering)
+                by_port = [PortShares(frozenset(), result)]
+                routes = {link: ports.route(link, to) if ports else to for link, to in result.routes.items()}
             main = replace(by_port[0].shares, weighted=any(to.weighted for _, to in by_port))
             has_plan = main.is_steered or (main.parts and steering != NO_STEERING and not self._is_addon)
             plan = plan_of(policy, backends, main, behind) if policy and has_plan else None
@@ -299,7 +309,7 @@ def _kind_of(to: Backend) -> Backend:
 @lru_cache(maxsize=1 << 12)
 def _route_among(kind: Backend, pools: _Pools, own_pods: int) -> CallShare:
     others = [pool._replace(pods=pods) for pool, pods in pools]
-    return shares([Backend(OWN_CLUSTER, pods=own_pods), *others, kind]).routes[kind.link]
+    return shares_of_proxies([Backend(OWN_CLUSTER, pods=own_pods), *others, kind]).routes[kind.link]
 
 
 def _by_import(
@@ -311,13 +321,6 @@ def _by_import(
         for to in decision.backends
         if to.link and ((route := decision.routes[to.link]) != USUAL or not to.simply_serves)
     }
-
-
-def _unless_replaced(route: CallShare, link: str, ports: PortPlan | None) -> CallShare:
-    """Take the endpoints of a peer away if it lacks a port, and no proxy of istiod could choose by port."""
-    if ports is None or ports.spares_envoys or link not in ports.replaced or not route.share:
-        return route
-    return CallShare(Reason.STANDBY, 0, missing_ports=tuple(sorted(ports.lacking[link])))
 
 
 def _to_routed_pods(imported: Import, route: CallShare) -> CallShare:

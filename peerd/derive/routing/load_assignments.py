@@ -10,14 +10,13 @@ from msgspec.structs import replace
 
 from peerd.derive.attachments.envoy_calls import EnvoyCalls
 from peerd.derive.attachments.envoy_requests import NO_REQUESTS
-from peerd.derive.attachments.routes import distributed_to
+from peerd.derive.attachments.routes import Area, distributed_to
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.gateway_families import GatewayFamilies
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
-from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.routing.assignment import (
@@ -29,6 +28,7 @@ from peerd.derive.routing.assignment import (
     NameFacts,
     PeerServiceFacts,
 )
+from peerd.derive.routing.hop_assignment import hop_facts
 from peerd.derive.routing.local_gateway import LocalGateway
 from peerd.derive.routing.mirror_sync import MirrorSync
 from peerd.derive.routing.rules import assign_load, assign_locally
@@ -115,7 +115,8 @@ class LoadAssignments:
             route = if_healthy = routes.get(origin.peer, USUAL)
             is_steered = name.plan is not None and origin.peer in name.plan.routes
             if name.has_entries and origin.gateway_health is not Health.GOOD and not is_steered:
-                if_healthy = tables.routing.unsteered_route(ctx, _as_if_healthy(to, origin.share), key)
+                healthy = _as_if_healthy(to, origin.share)
+                if_healthy = tables.routing.unsteered_route(ctx, healthy, key, heeds_dangers=True)
             if name.is_ordinary or not to.is_direct:
                 gap = self._mirror_sync.gap(ctx, origin.cluster, by_waypoint=by_waypoint)
             can_use_hop = uses_hop = False
@@ -128,13 +129,13 @@ class LoadAssignments:
             pods = tuple(endpoints[origin.cluster])
             family = self.families.missing_at(ctx, origin.peer)
             facts = PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop, family)
-            if plan and (lacking := plan.lacking.get(origin.peer)):
-                failing, is_replaced = plan.failing[origin.peer], origin.peer in plan.replaced
-                facts = replace(facts, lacking_ports=lacking, failing_ports=failing, is_replaced=is_replaced)
-                facts = replace(facts, lacks_main_port=plan.main not in to.usable_ports)
-            peers.append(facts)
+            peers.append(
+                replace(facts, lacks_main_port=True) if plan and origin.peer in plan.replaced else facts
+            )
         if plan is not None:
-            name = replace(name, preference=replace(name.preference, main_port=plan.main))
+            name = replace(
+                name, preference=replace(name.preference, main_port=plan.main), needed_ports=plan.needed
+            )
         return assign_load(name, peers)
 
     def _name_facts(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:
@@ -159,6 +160,7 @@ class LoadAssignments:
         localities = [(str(rule), to) for rule in traffic for to in rule.areas]
         of_mesh = distributed_to(config.locality_lb_setting) if own else ()
         localities += [(MESH_LOCALITY_RULE, to) for to in of_mesh]
+        localities = [(rule, to) for rule, to in localities if to.region or to.zone]
         passes_through = own and (not own.service.addresses or any(rule.passes_through for rule in attached))
         kinds = ctx.find(given.kinds.kinds, key) if passes_through else ()
         scoped = ctx.get(names.scoped, service) if merged and serves else None
@@ -194,7 +196,7 @@ class LoadAssignments:
             needs_sidecars={kind.takes_mtls for kind in kinds} == {True},
             attached_rules=attached,
             traffic_rules=traffic,
-            selected_localities=tuple((rule, to) for rule, to in localities if to.region or to.zone),
+            selected_localities=tuple(localities),
             istiod_has_flags=flags is None or flags.safe,
             lacks_scope_rule=self._scope.lacks_rules(ctx),
             may_spread=override is not None and not override.obstacle,
@@ -203,7 +205,7 @@ class LoadAssignments:
             plan=plan,
             scale=ctx.same(tables.routing.scales) or 1,
             is_steered=plan is not None or (policy is not None and policy.binds_us),
-            hop=self._hop_facts(ctx, name) if ctx.same(tables.hop.names) else None,
+            hop=self._hop_facts(ctx, name, localities) if ctx.same(tables.hop.names) else None,
             override_routes=ctx.same(tables.override_routes) or (),
             is_mixed=request is not None,
             local_identities=identities,
@@ -238,15 +240,11 @@ class LoadAssignments:
             or any(to.bridged is Way.FROM_SIDECARS for to in names.imports_of(ctx, name.key))
         )
 
-    def _hop_facts(self, ctx: Context, name: GlobalName) -> HopFacts:
-        """Return what decides whether the calls of a hostname can go through the hop."""
-        names = self._given.global_services
-        imports = () if ctx.same(self._given.hostnames.table) else names.imports_of(ctx, name.key)
-        hosts = name.host, *sorted({alias for to in imports for alias in to.aliases})
-        rules = filter(None, (names.traffic.that_chooses_cluster(ctx, name.namespace, to) for to in hosts))
+    def _hop_facts(self, ctx: Context, name: GlobalName, localities: Sequence[tuple[str, Area]]) -> HopFacts:
+        hop = hop_facts(ctx, self._given, name)
         export = ctx.get(self._tables.exports.table, f"{name.namespace}/{name.name}")
-        is_waypoint = any(port.number == HBONE_PORT for port in name.ports)
-        return HopFacts(is_waypoint, next(rules, None), export.identities if export else ())
+        rule = hop.rule or next((rule for rule, _ in localities), "")
+        return replace(hop, rule=rule, identities=export.identities if export else ())
 
 
 def _as_if_healthy(imported: Import, share: int) -> Import:

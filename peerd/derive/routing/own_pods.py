@@ -7,7 +7,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.routing.backends import Backends
-from peerd.derive.routing.port_plans import Places, PortPlans
+from peerd.derive.routing.port_plans import PortPlans
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.routing import OWN_CLUSTER, Reason
 
@@ -28,12 +28,12 @@ class OwnPods:
         exports: Summaries,
         steering: Collection[str, SteeringPolicy],
         istiod_has_ours: Callable[[Context, str], bool],
-        places: Places | None,
+        merged: Collection[str, ServiceInfo],
     ) -> None:
         self._is_addon, self._istiod_has_ours = given.settings.mode.has_istiod, istiod_has_ours
         self._scoped, self._hostnames, self._exports = given.global_services.scoped, given.hostnames, exports
         self.ports = PortPlans(
-            engine, given, backends, exports=exports, steering=steering, serving=self._serving, places=places
+            engine, given, backends, exports=exports, steering=steering, serving=self._serving, merged=merged
         )
         self._states = engine.memo("our own part in names", self._compute_state)
 

@@ -1,37 +1,34 @@
 """Decides what follows if the clusters of a hostname do not all serve the same ports.
 
-A cluster *serves* a port if it has a ready Pod for it. The *main port* is the first one that is not for
-metrics and that a working cluster serves. Only the clusters that serve it count. Most hostnames have no plan,
-and cost nothing.
+A cluster *serves* a port if it has a ready Pod for it. Only the clusters that serve the *main port* count
+(docs/reference/ports.md). Most hostnames have no plan, and cost nothing.
 
-Where peerd serves the ztunnels, they choose by port, so each port has its own shares (port_shares.py).
-istiod's proxies mostly cannot, so in mode addon a plan names the clusters that `shares` must not count.
+Where peerd serves the ztunnels, they choose by port, so each port has its own shares (proxy_shares.py).
+istiod's proxies mostly cannot, so in mode addon a peer that lacks a port is a danger.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.port_order import order_of_peer
+from peerd.derive.local.port_order import PortOrder, order_of_peer
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import GlobalName, shared_ports
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.routing.backends import Backends
-from peerd.derive.routing.shares import Backend, Rank, Verdict
+from peerd.derive.routing.shares import Backend, Rank
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Service
-from peerd.model.federation import Capacity, PortSet, count_healthy
+from peerd.model.dangers import Danger, Proxies, Verdict, unusable_ports
+from peerd.model.federation import PortSet, count_healthy
 from peerd.model.record import Record
-from peerd.model.routing import OWN_CLUSTER, WHOLE
+from peerd.model.routing import OWN_CLUSTER, CallShare
 
 _Ports = frozenset[int]
-Places = Callable[[Context, GlobalName, Import | None, Iterable[Capacity]], Mapping[Hashable, int]]
 
 
 class _Offer(NamedTuple):
@@ -40,11 +37,8 @@ class _Offer(NamedTuple):
     backend: Backend
     served: _Ports
     sets: Sequence[PortSet]
-    # Only in mode addon:
-    complete: _Ports = frozenset()  # the served ports on which none of its calls would fail
-    avoided: _Ports = frozenset()  # ztunnels call it on these only if it serves them
-    of_each_pod: _Ports | None = None  # the ports that all its main Pods have; None behind a gateway
-    places: Mapping[Hashable, int] = {}  # its Pods by their distance from the callers
+    of_each_pod: _Ports | None  # the ports that all its main Pods have; None if a gateway chooses by port
+    closed: Sequence[int] = ()
 
     @property
     def link(self) -> str:
@@ -58,51 +52,32 @@ class PortPlan(Record, frozen=True):
     differs: bool = False  # whether the clusters serve different ports now
     pods: dict[str, list[tuple[_Ports, int]]] = {}  # counted by the ports that they have; without an istiod
     # Only in mode addon:
-    lacking: dict[str, _Ports] = {}  # the ports that only other clusters serve completely
-    failing: dict[str, _Ports] = {}  # those of them on which ztunnels would call it
+    needed: _Ports = frozenset()  # those that a working cluster serves, unless they are for metrics
     of_each_pod: _Ports = frozenset()  # the ports that all main Pods on our network have
-    replaced: frozenset[str] = frozenset()  # their Pods do not count, because they lack a port
-    spares_envoys: bool = False  # they choose by port, so a replaced peer stands by only for ztunnels
+    replaced: frozenset[str] = frozenset()  # their Pods do not count, because they lack the main port
+    dangers: dict[str, Danger] = {}
+    has_all_here: bool = True  # our Pods serve all `needed` ports
 
+    def backend(self, to: Backend) -> Backend:
+        """Return a cluster as `shares` must see it."""
+        if to.link in self.replaced:
+            return to._replace(pods=0)
+        if to.link in self.dangers:
+            return to._replace(dangers=(*to.dangers, self.dangers[to.link]))
+        return to if to.link or self.has_all_here else to._replace(verdict=Verdict.AVOIDED)
 
-def _with_gaps(plan: PortPlan, offers: Sequence[_Offer], others: _Ports) -> PortPlan:
-    """Add the ports that each cluster lacks. Beside the main one, only the *others* can replace it."""
-    counted = [to for to in offers if plan.main in to.served]
-    served = frozenset[int]().union(*(to.served for to in offers))
-    gaps = [to for to in offers if served - to.complete]
-    return replace(
-        plan,
-        lacking={to.link: served - to.complete for to in gaps},
-        failing={to.link: served - to.complete - to.avoided for to in gaps},
-        of_each_pod=served.intersection(*(to.of_each_pod for to in counted if to.of_each_pod is not None)),
-        replaced=frozenset(to.link for to in offers if plan.main not in to.served)
-        | _dispensable(counted, others),
-    )
-
-
-def _dispensable(offers: Sequence[_Offer], ports: _Ports) -> set[str]:
-    """Return the peers that would fail calls to one of the *ports*, and whose calls others can take.
-
-    These are undrained, equally healthy and equally near, and have all ports. Their load at most doubles.
-    """
-    rivals = defaultdict[Hashable, list[tuple[_Offer, int]]](list)
-    for to in offers:
-        for place, pods in to.places.items():
-            rivals[to.backend.priority, place].append((to, pods))
-    cleared = Counter[str]()
-    for group in rivals.values():
-        wanted = ports & frozenset[int]().union(*(to.served for to, _ in group))
-        leaving = {to.link: pods for to, pods in group if to.link and wanted - to.complete - to.avoided}
-        room = sum(pods for to, pods in group if to.backend.keeps == WHOLE and wanted <= to.complete)
-        cleared.update(leaving.keys() if sum(leaving.values()) <= room else ())
-    return {to.link for to in offers if 0 < cleared[to.link] == len(to.places)}
+    def route(self, link: str, route: CallShare) -> CallShare:
+        """Take a peer without the main port from the proxies that cannot choose by port."""
+        if link not in self.replaced or link not in self.dangers or not route.share:
+            return route
+        return route.without(self.dangers[link])
 
 
 class PortPlans:
     """Keeps a `PortPlan` in `table` for each such hostname, by `<namespace>/<host>`.
 
-    *serving* returns the local service behind a hostname if its Pods can take calls. *places* is set in
-    mode addon.
+    *serving* returns the local service behind a hostname if its Pods can take calls. *merged* has
+    those that istiod merges with peers.
     """
 
     def __init__(
@@ -114,10 +89,11 @@ class PortPlans:
         exports: Summaries,
         steering: Collection[str, SteeringPolicy],
         serving: Callable[[Context, str, str], ServiceInfo | None],
-        places: Places | None,
+        merged: Collection[str, ServiceInfo],
     ) -> None:
         self._names = names = given.global_services
-        self._hostnames, self._places = given.hostnames.table, places
+        self._hostnames, self._merged = given.hostnames.table, merged
+        self._is_addon, self._cluster = given.settings.mode.has_istiod, given.settings.cluster_id
         self._exports, self._steering, self._serving, self._backends = exports, steering, serving, backends
         differing = engine.filter(
             "names whose ports differ", (names.names,), lambda name: len(name.common_ports) < len(name.ports)
@@ -148,7 +124,7 @@ class PortPlans:
 
         Our own ztunnels need no plan for that, because its Service already lets them choose by port.
         """
-        if self._places is None:
+        if not self._is_addon:
             return (key,)
         return tuple({key, f"{name.namespace}/{self._names.local_host(name.name, name.namespace)}"})
 
@@ -170,59 +146,107 @@ class PortPlans:
         order = own | order_of_peer(name.ports) | own
         offers = self._offers(ctx, name, local, ordinary)
         best = min((to.backend.priority for to in offers if to.served), default=None)
-        working = (
+        working = [
             to for to in offers if to.backend.priority[0] < Rank.BLOCKED or to.backend.priority == best
-        )
+        ]
         served = frozenset[int]().union(*(to.served for to in working))
         if (main := next((port for port in order if port in served), None)) is None:
             return PortPlan(0)
-        plan = PortPlan(main, differs=len({to.served for to in offers}) > 1)
-        if self._places is None:
-            return replace(plan, pods={to.link: _pods_by_ports(to) for to in offers})
-        is_steered = (policy := ctx.same(self._steering)) is not None and (policy.binds_us or local is None)
-        others = frozenset(port for port, is_metrics in order.items() if not (is_metrics or is_steered))
-        return _with_gaps(
-            replace(plan, spares_envoys=ordinary is not None and not is_steered), offers, others
+        differs = len({to.served for to in offers}) > 1
+        if not self._is_addon:
+            return PortPlan(main, differs, {to.link: _pods_by_ports(to) for to in offers})
+        policy = ctx.same(self._steering)
+        policy = policy if policy and (policy.binds_us or local is None) else None
+        weighted = {to for to, weight in policy.steering.weights if weight} if policy and ordinary else set()
+        main = _main_port(main, order, working, name.common_ports, weighted)
+        counted = [to for to in offers if main in to.served]
+        ours = next((to for to in counted if to.link == OWN_CLUSTER), None)
+        needed = frozenset(port for port in served if not order.get(port))
+        dangers, has_waypoint = {}, self._backends.has_waypoint(ctx, key)
+        stays_here = ours is not None and ctx.get(self._merged, key) is None
+        for to in () if stays_here else offers:
+            # By the ordinary name, Envoys choose by port. But a peer without the main port has no weight.
+            is_replaced = main not in to.served
+            proxies = Proxies.ZTUNNELS if ordinary and not (is_replaced and policy) else Proxies.ALL
+            ports = served - to.served if is_replaced else _failing_ports(to, served, ours, ordinary)
+            if ports and to.link and (proxies is Proxies.ALL or not has_waypoint):
+                dangers[to.link] = _danger(to, ports, needed, ours, proxies)
+        return PortPlan(
+            main,
+            differs or bool(dangers),
+            needed=needed,
+            of_each_pod=served.intersection(
+                *(to.of_each_pod for to in counted if to.of_each_pod is not None)
+            ),
+            replaced=frozenset(to.link for to in offers if main not in to.served),
+            dangers=dangers,
+            has_all_here=ours is None or needed <= ours.served,
         )
 
     def _offers(
         self, ctx: Context, name: GlobalName, local: ServiceInfo | None, ordinary: ServiceInfo | None
     ) -> list[_Offer]:
         """Return the clusters that serve a port which callers can use. *ordinary* is the name's Service."""
-        decides = ordinary
-        if decides is None and self._places and (own := local or self._names.own_service(ctx, name)):
-            decides = own if self._exports.keeps_own_ports(ctx, own) else None
+        decides, exports, offers = ordinary, self._exports, []
+        if decides is None and self._is_addon and (own := local or self._names.own_service(ctx, name)):
+            decides = own if exports.keeps_own_ports(ctx, own) else None
         ports = frozenset(dict(decides.protocols) if decides else (port.number for port in name.ports))
-        named = frozenset(
-            to.service_port for to in (ordinary.service.ports if ordinary else ()) if not to.target_port
-        )
-
-        def offer(to: Import | None, plain: _Offer, main: _Ports, pods: Sequence[Capacity]) -> _Offer:
-            if self._places is None:
-                return plain
-            # A gateway chooses by port. A global name gives each of its ports to each main Pod.
-            is_direct = to is None or to.is_direct
-            return plain._replace(
-                complete=plain.served & main if is_direct and ordinary is None else plain.served,
-                avoided=named if is_direct else frozenset(),
-                of_each_pod=main if is_direct else None,
-                places=self._places(ctx, name, to, pods),
-            )
-
-        offers = []
         for to in self._names.imports_of(ctx, name.key):
             backend = self._backends.get(ctx, to, name.key)
             if backend and backend.pods and backend.verdict is not Verdict.CLOSED:
-                plain = _Offer(backend, ports & to.usable_ports, to.service.port_sets)
-                offers.append(offer(to, plain, to.main_ports, to.service.capacity))
+                each = to.main_ports if to.is_direct else None
+                offers.append(
+                    _Offer(backend, ports & to.usable_ports, to.service.port_sets, each, to.closed_ports)
+                )
         if local is not None:
-            exports = self._exports
-            sets = () if self._places else exports.by_ports(ctx, local.key)
-            plain = _Offer(Backend(OWN_CLUSTER), ports & exports.served_ports(ctx, local), sets)
-            offers.append(
-                offer(None, plain, exports.main_ports(ctx, local), exports.endpoints(ctx, local.key))
-            )
+            sets = () if self._is_addon else exports.by_ports(ctx, local.key)
+            served, each = exports.served_ports(ctx, local), exports.main_ports(ctx, local)
+            offers.append(_Offer(Backend(OWN_CLUSTER, self._cluster), ports & served, sets, ports & each))
         return offers
+
+
+def _main_port(
+    first: int, order: PortOrder, offers: Sequence[_Offer], common: _Ports, weighted: Container[str]
+) -> int:
+    """Return the port of our main Pods that most clusters serve, so that its place in the list is no matter.
+
+    Our Pods may be workers if they lack the *first* served port. So peers replace them, if all Services list
+    that port, the peers serve our *common* ports too, and the *weighted* clusters do not include both sides.
+    """
+    own = next((to for to in offers if to.link == OWN_CLUSTER), None)
+    ours = [port for port in order if own and port in (own.of_each_pod or ()) and not order[port]]
+    if own is None or not ours:
+        return first
+    if first not in own.served:
+        rivals, ours = [to for to in offers if first in to.served], [port for port in ours if port in common]
+        is_split = own.backend.cluster in weighted and any(to.backend.cluster in weighted for to in rivals)
+        if not ours or (first in common and not is_split and all(to.served >= {*ours} for to in rivals)):
+            return first
+    return max(ours, key=lambda port: sum(port in to.served for to in offers))
+
+
+def _failing_ports(to: _Offer, served: _Ports, ours: _Offer | None, ordinary: ServiceInfo | None) -> _Ports:
+    """Return the *served* ports on which a proxy that cannot choose would reach a Pod of a peer in vain."""
+    if to.of_each_pod is None:
+        return served - to.served
+    # On our network, ztunnels do choose by a port of the ordinary name whose target is a name.
+    named = (
+        port.service_port for port in (ordinary.service.ports if ordinary else ()) if not port.target_port
+    )
+    whole = (ours and ours.of_each_pod) or served
+    return ((served - to.served) | (whole - to.of_each_pod)).difference(named)
+
+
+def _danger(to: _Offer, ports: _Ports, needed: _Ports, ours: _Offer | None, proxies: Proxies) -> Danger:
+    """Return the verdict. For a port that is for metrics, or not ours, no load may more than double."""
+    danger = unusable_ports(
+        sorted(ports.difference(to.closed)), sorted(ports.intersection(to.closed)), proxies
+    )
+    here = ports & ours.served if ours else frozenset()
+    verdict = (
+        Verdict.STANDBY if here & needed else Verdict.AVOIDED if here or ports & needed else Verdict.OPEN
+    )
+    return replace(danger, verdict=verdict, is_fault=bool(ports & needed))
 
 
 def _pods_by_ports(offer: _Offer) -> list[tuple[_Ports, int]]:

@@ -12,7 +12,9 @@ from msgspec.structs import replace
 from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
 from peerd.derive.routing.traffic_distribution import matching_levels
 from peerd.model.address import Locality
+from peerd.model.dangers import Proxies
 from peerd.model.federation import count_healthy
+from peerd.model.printable import some
 from peerd.model.record import shared
 from peerd.model.routing import OWN_CLUSTER, USUAL, WHOLE, CallShare, ClusterRoute, Reason
 
@@ -23,7 +25,13 @@ def with_real_shares(name: NameFacts, peers: list[PeerAssignment]) -> LoadAssign
     """Return the finished assignment: the *peers*, each cluster's fraction of the calls, and its route."""
     fractions = {} if name.override_routes else _call_fractions(name, peers)
     routes = name.override_routes or tuple(_effective_routes(name, peers, fractions))
-    return LoadAssignment(name, tuple(peers), fractions, _mark_unsynced_mirrors(name, peers, routes))
+    routes, cut_off = _mark_unsynced_mirrors(name, peers, routes), ""
+    called = [to.envoy_ports for to in peers if to.cluster in fractions or to.route.left_by]
+    if called and not name.serves_locally and (lost := sorted(name.needed_ports.difference(*called))):
+        cut_off = (
+            f"calls to port {some([str(to) for to in lost])} fail until a cluster that gets calls serves it"
+        )
+    return LoadAssignment(name, tuple(peers), fractions, routes, cut_off=cut_off)
 
 
 def with_fractions(
@@ -182,10 +190,8 @@ def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> CallShare:
         return CallShare(Reason.LEFT_OUT, 0)
     if name.istiod_has_flags and (peer.has_lower_priority or _stays_in_cluster(name)):
         return CallShare(Reason.FARTHER, peer.route.share)
-    if not (ports := peer.ztunnel).has_all_ports:
-        return CallShare(
-            Reason.STANDBY, 0, missing_ports=ports.missing_ports, closed_ports=ports.closed_ports
-        )
+    if peer.route.left_by & Proxies.ZTUNNELS:
+        return CallShare(Reason.STANDBY, 0, dangers=peer.route.dangers, left_by=peer.route.left_by)
     if _effective_weight(name, peer):
         is_taken = peer.facts.sync_gap is not Reason.NOT_TAKEN  # otherwise the next rule gives the reason
         return CallShare(Reason.FARTHER, peer.route.share) if is_taken else peer.route
@@ -211,6 +217,11 @@ def _mark_unsynced_mirrors(
             route = CallShare(gap, 0, last=is_last)
         elif gap is not None and route.is_called and not route.last:
             route = replace(route, reason=gap)
-        if name.override_routes or route.reason is not Reason.SERVING or route.part is not None:
+        if (
+            name.override_routes
+            or route.reason is not Reason.SERVING
+            or route.part is not None
+            or route.dangers
+        ):
             noted.append(shared(replace(to, route=route)))
     return tuple(noted)

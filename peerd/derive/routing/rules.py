@@ -21,7 +21,6 @@ from peerd.derive.routing.assignment import (
     NameFacts,
     PeerAssignment,
     PeerServiceFacts,
-    ZtunnelAssignment,
 )
 from peerd.derive.routing.hop_assignment import route_through_hop
 from peerd.derive.routing.pod_counts import (
@@ -39,6 +38,7 @@ from peerd.derive.routing.weights import ALL_PEERS, split_weight, weight_of
 from peerd.derive.routing.whole_weights import splitting_rule, total_weight, whole_weights
 from peerd.model.address import IPFamilies, Locality, Workload
 from peerd.model.bridge import Way
+from peerd.model.dangers import Proxies, unusable_ports
 from peerd.model.federation import count_healthy
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.mirror import weight_divisor
@@ -111,12 +111,11 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
         facts=facts,
         link=to.origin.peer,
         cluster=to.origin.cluster,
-        route=facts.route,
+        route=_unless_closed(name, facts),
         is_direct=is_direct,
         is_mirrored=is_mirrored,
         pods=pods,
         may_overlap=not (name.is_ordinary and name.local_endpoints) and (bool(pods) or only_stands_by),
-        ztunnel=_unusable_ports(name, facts),
         envoy=EnvoyAssignment(
             is_eligible=admits_envoys and not would_disable_mtls and (is_usable or not name.is_ordinary),
             sidecar_pods=tuple(pod for pod in endpoints if pod.sidecar) if name.is_ordinary else (),
@@ -142,15 +141,12 @@ def _in_family_of_service(name: NameFacts, pods: tuple[Workload, ...]) -> tuple[
     return tuple(pod for pod in pods if size in map(len, pod.addresses)) if size else pods
 
 
-def _unusable_ports(name: NameFacts, facts: PeerServiceFacts) -> ZtunnelAssignment:
-    """Return the ports that keep ztunnels from a peer. Behind a local waypoint, they choose no endpoint."""
-    if name.has_waypoint:
-        return ZtunnelAssignment()
-    closed = facts.imported.closed_ports
-    return ZtunnelAssignment(
-        missing_ports=tuple(sorted(facts.lacking_ports.difference(closed))) if facts.is_replaced else (),
-        closed_ports=tuple(port for port in name.ports if port in closed),
-    )
+def _unless_closed(name: NameFacts, facts: PeerServiceFacts) -> CallShare:
+    """Keep ztunnels from a peer that has closed a port of ours, even if steering names it."""
+    closed = [port for port in name.ports if port in facts.imported.closed_ports]
+    if not closed or name.has_waypoint or not facts.route.share or facts.route.left_by & Proxies.ZTUNNELS:
+        return facts.route
+    return facts.route.without(unusable_ports((), closed, Proxies.ZTUNNELS))
 
 
 def _lacks_sidecars(name: NameFacts, to: Import, pods: Sequence[Workload]) -> bool:
@@ -251,6 +247,8 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
     weights, in_envoys = {peer.link: peer.weight for peer in peers}, local_pods + name.local_weights.in_envoys
     if in_envoys != name.local_weight:
         weights |= whole_weights(name, peers, in_envoys)
+    left = {peer.link for peer in peers if peer.route.left_by & Proxies.ENVOYS}
+    weights, standbys = weights | dict.fromkeys(left, 0), set(standbys) - left
     return [
         peer.with_envoy(
             weight=weights[peer.link] * factor or int(peer.link in standbys),
@@ -311,10 +309,11 @@ def _shrink_standby_weights(name: NameFacts, peers: list[PeerAssignment]) -> lis
     def shrink(peer: PeerAssignment) -> PeerAssignment:
         """Return the peer with its reduced weights, and with only its first locality."""
         weight = weights.get(peer.link, 0)
+        in_envoys = 0 if peer.route.left_by & Proxies.ENVOYS else weight
         # Envoys see only the first locality. If it stays the same, a fail-over replaces no mirrored Pod.
         first = sorted(peer.pods, key=lambda pod: (pod.locality or Locality()).path)[:1]
         peer = replace(peer, pods=tuple(first), weight=weight)
-        return peer.with_envoy(weight=weight, sidecar_weight=sidecars.get(peer.link, 0))
+        return peer.with_envoy(weight=in_envoys, sidecar_weight=sidecars.get(peer.link, 0))
 
     return [peer if peer.is_direct else shrink(peer) for peer in peers]
 
@@ -350,6 +349,8 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
         """Return the weight of a peer's WorkloadEntry if the peer has this *route*."""
         if peer.hop.balances:
             return 1
+        if route.left_by & Proxies.ENVOYS:
+            return 0
         if name.is_mixed:  # the weight is relative to the local Pods
             return peer.envoy.weight if route == peer.route else route.weight(name.scale * peer.ready_pods)
         if plan is not None:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from peerd.model.dangers import Danger, Verdict
 from peerd.model.record import Record
 from peerd.model.routing import OWN_CLUSTER, USUAL, WHOLE, CallShare, Reason
 from peerd.model.steering import Steering
@@ -31,15 +32,6 @@ class Rank(IntEnum):
     DOUBTFUL = 3  # no probe judges it, or it can answer only some calls
     BLOCKED = 4  # by a NetworkPolicy, which this cluster may not enforce
     FAILING = 5
-
-
-class Verdict(IntEnum):
-    """Whether policies and known dangers let us call a cluster."""
-
-    OPEN = 0
-    STANDBY = 1  # it gets calls only while we have no ready Pod, or if `weights` or `failover` name it
-    STRICT_STANDBY = 2  # the same, whatever the annotations say: requests could circle or lose their session
-    CLOSED = 3
 
 
 # A peer of these ranks loses its calls only if the healthier clusters have so many Pods for each of its own.
@@ -63,11 +55,13 @@ class Backend(NamedTuple):
     distance: int = 0  # steering takes nearer clusters first
     place: Hashable = (False, 0)  # the proxies divide no caller's calls between clusters of different places
     pods_on_port: int = 0  # set if the called port has another number of Pods than the main one
+    dangers: tuple[Danger, ...] = ()  # proxy_shares.py adds their verdicts; here they only explain a route
 
     @property
     def simply_serves(self) -> bool:
         """Whether it gets its usual calls beside any other clusters, unless steering says otherwise."""
-        return self.reason is Reason.SERVING and self.keeps == WHOLE and not (self.rank or self.verdict)
+        has_doubts = self.rank or self.verdict or self.dangers
+        return self.reason is Reason.SERVING and self.keeps == WHOLE and not has_doubts
 
     @property
     def priority(self) -> tuple[Rank, bool]:
@@ -120,6 +114,7 @@ def shares(backends: Sequence[Backend], steering: Steering = NO_STEERING) -> Sha
             reason=reason if route.reason is Reason.SERVING else route.reason,  # a fault or a drain says more
             share=route.share if is_called or to.link in staying else 0,
             part=None if is_called and not weighted and len(called) > 1 else parts[to.link],
+            dangers=route.dangers if is_called else (),
         )
     next_in_line = frozenset(_first_called(waiting, steering))
     return Shares(routes, parts, is_steered=True, weighted=weighted, next_in_line=next_in_line)
@@ -134,19 +129,38 @@ def is_needed(rank: Rank, pods: int, healthier: int, min_ready: int) -> bool:
     return rank in _PODS_TO_REPLACE and healthier < max(_PODS_TO_REPLACE[rank] * pods, min_ready)
 
 
+def _by_verdict(backends: Sequence[Backend], steering: Steering, *, serves_here: bool) -> set[str]:
+    """Return the links of the peers that are closed or stand by.
+
+    Avoided peers leave together, if clusters that are as near, as healthy and undrained have as many Pods.
+    Our own Pods never leave. If they have that verdict, they only replace nobody.
+    """
+    if not any(to.verdict for to in backends):
+        return set()
+    named = {*steering.failover, *(cluster for cluster, weight in steering.weights if weight)}
+    left_out, avoided, spare = set(), [], defaultdict[Hashable, Counter[tuple[Rank, bool]]](Counter)
+    for to in backends:
+        verdict = Verdict.OPEN if to.verdict <= Verdict.STANDBY and to.cluster in named else to.verdict
+        if verdict is Verdict.CLOSED or (serves_here and verdict >= Verdict.STANDBY):
+            left_out.add(to.link)
+        elif verdict is Verdict.AVOIDED and to.link != OWN_CLUSTER:
+            avoided.append(to)
+            spare[to.place][to.priority] -= to.pods
+        elif to.verdict is not Verdict.AVOIDED and to.keeps == WHOLE:
+            spare[to.place][to.priority] += to.pods
+    return left_out | {
+        to.link
+        for to in avoided
+        if sum(pods for priority, pods in spare[to.place].items() if priority <= to.priority) >= 0
+    }
+
+
 def _by_health(backends: Sequence[Backend], steering: Steering) -> dict[str, CallShare]:
     """Step 1: return each cluster's route, with the share 0 if it must get no calls."""
     serves_here = any(to.pods for to in backends if to.link == OWN_CLUSTER)
-    named = {*steering.failover, *(cluster for cluster, weight in steering.weights if weight)}
-
-    def is_open(to: Backend) -> bool:
-        if to.verdict is Verdict.STANDBY and to.cluster in named:
-            return True
-        return to.verdict is Verdict.OPEN or not (serves_here or to.verdict is Verdict.CLOSED)
-
-    pods = Counter[tuple[Rank, bool]]()
-    for to in filter(is_open, backends):
-        pods[to.priority] += to.pods
+    left_out, pods = _by_verdict(backends, steering, serves_here=serves_here), Counter[tuple[Rank, bool]]()
+    for to in backends:
+        pods[to.priority] += 0 if to.link in left_out else to.pods
 
     @lru_cache
     def healthier(priority: tuple[Rank, bool]) -> int:
@@ -163,9 +177,11 @@ def _by_health(backends: Sequence[Backend], steering: Steering) -> dict[str, Cal
             priority = BEST
             if reason is Reason.RECOVERING:
                 reason = Reason.SERVING if to.keeps == WHOLE else Reason.DRAINED
-        if not is_open(to):
-            return CallShare(Reason.STANDBY if has_offer else reason, 0)
-        return CallShare(reason, last=has_offer and priority != BEST)
+        if not has_offer:
+            return CallShare(reason, 0 if to.link in left_out else WHOLE)
+        if to.link in left_out:
+            return CallShare(Reason.STANDBY, 0, dangers=to.dangers)
+        return CallShare(reason, last=priority != BEST, dangers=to.dangers)
 
     return {to.link: USUAL if to.simply_serves else route(to) for to in backends}
 

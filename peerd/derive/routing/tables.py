@@ -10,6 +10,7 @@ from peerd.derive.hop.targets import HopUpstreams
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.network.inbound import InboundDrops, only_through_waypoint
 from peerd.derive.network.outbound import OutboundDrops
+from peerd.derive.routing.dangers import Dangers
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
@@ -40,10 +41,19 @@ class RoutingTables:
         )
         self.steering = SteeringPolicies(engine, given)
         ends = exports.ends
-        self.ingresses = Ingresses(engine, given, given.global_services.traffic.objects)
+        self.ingresses = Ingresses(engine, given, given.global_services.traffic)
         self.ends, self.mixed = ends, MixedNames(engine, given, self.steering.table)
         self.outbound = OutboundDrops(engine, given, ends, exports=exports, hop=hop, ingresses=self.ingresses)
         self.preferences = Preferences(engine, given, exports, self.mixed)
+        dangers = Dangers(
+            engine,
+            given,
+            self.mixed.merged,
+            exports=exports,
+            hop=hop,
+            ingresses=self.ingresses,
+            outbound=self.outbound,
+        )
         self.routing = routing = Routing(
             engine,
             given,
@@ -52,6 +62,7 @@ class RoutingTables:
             mixed=self.mixed,
             istiod_has_ours=istiod_has_ours,
             blocked=self.outbound.blocked,
+            dangers=dangers.table,
             preferences=self.preferences,
         )
         calling_back = grants = None

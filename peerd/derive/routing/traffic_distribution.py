@@ -7,7 +7,7 @@ have only one.
 """
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 
 from msgspec.structs import replace
@@ -25,7 +25,7 @@ from peerd.derive.routing.shares import Backend
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope
-from peerd.model.federation import Capacity, count_healthy
+from peerd.model.federation import count_healthy
 from peerd.model.keys import DISTRIBUTION
 from peerd.model.record import Record, shared
 
@@ -90,22 +90,6 @@ class Preferences:
             return Preference(scopes=scopes, zones=ctx.find(self.zones, ONLY))
         info = ctx.get(self._hostnames, name.key)
         return self.of(ctx, name, info if info and info.source == SERVICE else None, None, is_mixed=False)
-
-    def places(
-        self, ctx: Context, name: GlobalName, to: Import | None, pods: Iterable[Capacity]
-    ) -> dict[Hashable, int]:
-        """Count the *pods* of a peer, or ours, by place. Those of one place share the same callers."""
-        info, mixed = ctx.get(self._hostnames, name.key), ctx.get(self._mixed.table, name.key)
-        own = info if info and info.source == SERVICE else None
-        levels = self.of(ctx, name, own, None, is_mixed=mixed is not None).levels
-        is_apart = levels or (to and mixed and mixed.needs_gateway)  # a detour leads only to gateways
-        if not is_apart or (to and not to.is_direct):
-            return {_distance(to, self._compared(ctx, name)) if to else 0: count_healthy(pods)}
-        places = Counter[Hashable]()
-        for each in pods:
-            at = fill_locality(each.locality, to.origin.locality) if to else each.locality
-            places[(at.region, at.zone) if levels > 1 else ()] += each.healthy
-        return places
 
     def of(
         self,

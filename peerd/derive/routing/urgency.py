@@ -25,8 +25,9 @@ from peerd.derive.imports.waiting_imports import Futile, ImportKey, WaitingImpor
 from peerd.derive.incremental.tables import Context, Glance
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.backends import by_health
-from peerd.derive.routing.shares import Backend, Rank, Verdict, cached_shares, is_needed
+from peerd.derive.routing.shares import Backend, Rank, cached_shares, is_needed
 from peerd.derive.routing.tables import RoutingTables
+from peerd.model.dangers import Verdict
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.routing import MOST_COMPARED_CLUSTERS, OWN_CLUSTER, Health
 from peerd.model.steering import Steering
@@ -93,6 +94,7 @@ class Urgencies:
         )
         self._names.offers.listen(follow_import)
         self._routing.backends.blocked.listen(follow_import)
+        self._routing.backends.dangers.listen(follow_import)
 
     def _of(self, key: ImportKey) -> Collection[str] | None:
         """Return the links that the change of an import's names concerns, or None if one cannot wait."""
@@ -151,10 +153,12 @@ class Urgencies:
         """Yield the links of all *peers*, and those that remain for callers who can use only some."""
         ctx, routing = self._ctx, self._routing
         yield set(peers)
-        backends = (routing.backends.of(ctx, to.imported, key) for to in peers.values())
+        backends = [routing.backends.of(ctx, to.imported, key) for to in peers.values()]
         usable = {to.link for to in backends if to.pods and to.verdict is not Verdict.CLOSED}
         if len(usable) < len(peers):
             yield usable
+        if doubtful := {to.link for to in backends if to.dangers}:
+            yield usable - doubtful
         guarded = {link for link, to in peers.items() if to.imported.replaces_waypoint}
         if 0 < len(guarded) < len(peers) and routing.skips_waypoint(ctx, service, key):
             yield guarded

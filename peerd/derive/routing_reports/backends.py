@@ -225,8 +225,7 @@ def _called_peers(assignment: LoadAssignment) -> list[PeerAssignment]:
     return [
         peer
         for peer in assignment.peers
-        if peer.envoy_localities
-        and (peer.cluster in fractions or not fractions or not peer.ztunnel.has_all_ports)
+        if peer.envoy_localities and (peer.cluster in fractions or not fractions or peer.route.left_by)
     ]
 
 

@@ -77,10 +77,15 @@ class NameStatus:
         )
         # Faults come first, and then parts, so that a long list still shows them.
         unusual = sorted(
-            (each for each in routes if each.route.reason is not Reason.SERVING or each.route.part),
+            (
+                to
+                for to in routes
+                if to.route.reason is not Reason.SERVING or to.route.part or to.route.dangers
+            ),
             key=lambda each: (
                 not each.route.is_called_despite_loss,
                 each.route.effect is Effect.NONE,
+                not each.route.failing,
                 not each.route.part,
                 each.cluster,
             ),

@@ -20,11 +20,10 @@ from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
 from peerd.model.problems.addon import AddonProblem
-from peerd.model.routing import unusable_ports_text
 
 
 class StandbyLoad:
-    """Keeps the warnings `LargerPeerStandsBy` in `diagnostics`. They do not depend on a peer's health."""
+    """Keeps the warnings `LargerPeerStandsBy` in `diagnostics`."""
 
     def __init__(
         self,
@@ -66,8 +65,8 @@ class StandbyLoad:
         imported, host = peer.facts.imported, info.service.hostname
         if self._waypoints and (cause := self._waypoints.standby_cause(ctx, info, imported, host)):
             return cause
-        if ports := unusable_ports_text(peer.ztunnel.missing_ports, peer.ztunnel.closed_ports):
-            return f"it {ports}"
+        if dangers := peer.route.keeping_out:
+            return dangers[0].cause
         if peer.is_direct and not {pods.locality for pods in name.local_endpoints}.isdisjoint(
             localities_of(imported)
         ):

@@ -83,6 +83,13 @@ class SubsetObstacles:
         if not peer.is_direct:
             yield from self._of_waypoint(peer)
             yield from self._of_gateway(peer)
+        for danger in (to for to in peer.route.keeping_out if to.stops_subsets):
+            yield Obstacle(
+                f"it stands by, because {danger.cause}",
+                f"that ends when {danger.end}",
+                allows_last_resort=not self._from_owner(self._plain_ingress_routes()),
+                ends_in_failover=True,
+            )
         own = self._own if name.serves_locally else None
         if own and waypoints and (cause := waypoints.standby_cause(self._ctx, own, imported, self._host)):
             yield Obstacle(

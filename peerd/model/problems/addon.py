@@ -82,11 +82,6 @@ class AddonProblem(Area):
         " chooses among the addresses of this link",
         "remove the address from the link, let the peer's gateway use port 15008, or use the local hop",
     )
-    EnvoysDialOtherPort = Warn[str, int](
-        "direct calls of waypoints and ingress gateways to {cluster} fail: istiod makes them dial port 15008"
-        " of its gateway, not {port}",
-        "let the peer's gateway use port 15008, or use the local hop",
-    )
     GatewayLacksIpFamily = Warn[str, str](
         "waypoints, ingress gateways and sidecars get no endpoint in {cluster}: they have only {family}, and"
         " its gateway has no working address of that IP family",

@@ -2,6 +2,7 @@
 
 from peerd.model.routing import Health
 from tests.support.builders.drafts import EAST
+from tests.support.rigs.routing import routed_of
 
 _METRICS = 9090
 
@@ -19,7 +20,11 @@ class PortWishes:
             for site, ports in self._declared.items()
             if (served := {port for port in ports if draft.serving(site, "app", port)})
         }
-        self._is_steered = any("peerd.io" in key for key in services[EAST]["metadata"].get("annotations", {}))
+        notes = services[EAST]["metadata"].get("annotations", {})
+        self._is_steered = any("peerd.io" in key for key in notes)
+        wishes = (notes.get(f"peering.peerd.io/{key}", "").split(",") for key in ("weights", "failover"))
+        self._named = {to.partition("=")[0] for each in wishes for to in each if not to.endswith("=0")}
+        self._ours = self._served[EAST] if 80 in self._served.get(EAST, ()) else set()
         self._has_distance = any(
             "distribution" in key and text != "Any"
             for key, text in services[EAST]["metadata"].get("annotations", {}).items()
@@ -30,21 +35,33 @@ class PortWishes:
         self._problems = mesh.east.codes(f"Service/{draft.name}/app")
 
     @property
+    def standbys(self):
+        """The peers that must get no call: they lack a port of our Pods, and the owner has not named them."""
+        if self._is_ordinary and self._has_waypoint:
+            return set()
+        lacking = (site for site, ports in self._served.items() if self._ours - {_METRICS} - ports)
+        return {site for site in lacking if site.name not in self._named}
+
+    @property
     def status_is_of_port_80(self):
         """The status has one share for all ports, so it cannot show calls that only some ports have."""
         return all(80 in ports for ports in self._served.values()) and not self._calls_our_workers()
 
     @property
     def may_move_port_80(self):
-        """Whether its calls may leave a peer that lacks another port, or go to workers with a warning.
+        """Whether its calls may leave a peer that is no standby, or go to workers with a warning.
 
-        Metrics move no call, and no port does so under steering or where an Envoy chooses.
+        A port for metrics may bring calls home. Another one that we do not serve may move them among peers.
         """
-        having = [ports & self._ports - {_METRICS} for ports in self._served.values() if 80 in ports]
-        may_move = not self._is_steered and not (self._is_ordinary and self._has_waypoint)
+        wanted = (self._ports - self._ours - {_METRICS}) | (self._ours & {_METRICS})
+        having = {site: ports & wanted for site, ports in self._served.items() if 80 in ports}
+        some = set().union(*having.values())
+        lacks = any(
+            ports != some for site, ports in having.items() if site.name not in self._named | {EAST.name}
+        )
         has_workers_alone = any(80 not in ports for ports in self._served.values())
         return (
-            (may_move and any(ports != having[0] for ports in having))
+            (lacks and not (self._is_ordinary and self._has_waypoint))
             or (has_workers_alone and not self._works(80))
             or self._calls_our_workers()
         )
@@ -88,15 +105,18 @@ class PortWishes:
             failing = failing - {"Pods of east"}
         if not failing:
             return True
-        is_reported = {"DefinitionsDiffer", "PortNotInAllPeers", "PodsLackPort", "PortNotReady"} & {
+        routed = routed_of(self._mesh.east, f"{self._draft.name}/app")
+        is_reported = f"{port}" in routed.message or {"DefinitionsDiffer", "PodsLackPort", "PortNotReady"} & {
             *self._problems
         }
         is_uneven = any(port not in ports for ports in self._served.values())
-        return port != 80 and is_uneven and bool(is_reported) and not self._must_move(port)
+        is_standby = any(site.name in failing for site in self.standbys)
+        return port != 80 and is_uneven and bool(is_reported) and not (is_standby or self._must_move(port))
 
     def _must_move(self, port):
         """Whether nothing keeps the calls of a *port* with the peers that lack it."""
-        if port == _METRICS or self._is_steered or self._has_distance or not self._is_ordinary:
+        is_foreign_metrics = port == _METRICS and port not in self._ours
+        if is_foreign_metrics or self._is_steered or self._has_distance or not self._is_ordinary:
             return False
         pods = {site: len(self._draft.serving(site, "app", 80)) for site in self._served}
         is_well = all(

@@ -41,8 +41,8 @@ def wrong_shares(mesh, key, real):
         yield f"{key}: Routed names {called}, but calls go to {real}"
 
 
-def unwanted_shares(mesh, draft, host, real):
-    wish = Wish(mesh, draft, is_ordinary=host == draft.host("app"))
+def unwanted_shares(mesh, draft, host, real, standbys):
+    wish = Wish(mesh, draft, is_ordinary=host == draft.host("app"), standbys=standbys)
     wanted = wish.shares()
     if all(abs(real.get(to, 0) - wanted.get(to, 0)) <= wish.tolerance(to) for to in {*real, *wanted}):
         return
@@ -60,7 +60,7 @@ def faults(mesh, callers, situation):
         if ports.status_is_of_port_80:
             yield from wrong_shares(mesh, f"{draft.name}/{host}", real)
         if not ports.may_move_port_80:
-            yield from unwanted_shares(mesh, draft, host, real)
+            yield from unwanted_shares(mesh, draft, host, real, ports.standbys)
     if situation.subset:
         dead = {site.name for site, health in mesh.health.items() if health is Health.FAILING}
         conditions = service_conditions(
@@ -70,7 +70,7 @@ def faults(mesh, callers, situation):
             next(found for found in conditions if found.type == ROUTED),
             callers.of_subset(situation),
         )
-        if (routed.status == "True") != bool(real.keys() - dead):
+        if (routed.status == "True" or routed.reason == "Lossy") != bool(real.keys() - dead):
             yield f"{draft.name}: the subset {situation.subset} has {real}, but {routed}"
         if CLUSTER in situation.subset and real.keys() - {situation.subset[CLUSTER]}:
             yield f"{draft.name}: the subset {situation.subset} has other clusters: {real}"

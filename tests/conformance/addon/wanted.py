@@ -22,7 +22,7 @@ class Excuse(NamedTuple):
 class Wish:
     """What east's objects ask for one name of the Service `app` in *draft*."""
 
-    def __init__(self, mesh, draft, *, is_ordinary):
+    def __init__(self, mesh, draft, *, is_ordinary, standbys=()):
         self._mesh, self._draft, self._is_ordinary = mesh, draft, is_ordinary
         meta = draft.services[EAST]["app"]["metadata"]
         notes = {name.partition("/")[2]: text for name, text in meta.get("annotations", {}).items()}
@@ -32,7 +32,8 @@ class Wish:
         self._min_ready = int(notes.get("min-ready", 0))
         self._distribution = notes.get("traffic-distribution", "Any" if is_ordinary else "PreferNetwork")
         self._asks_for_name = "solo.io/service-scope" in meta["labels"]
-        self._pods = {site: pods for site in list(draft.services) if (pods := draft.serving(site, "app", 80))}
+        sites = [site for site in draft.services if site not in standbys]
+        self._pods = {site: pods for site in sites if (pods := draft.serving(site, "app", 80))}
         self._sites = self._healthiest()
         drained = [site for site in self._sites if self._keeps(site) < 1]
         self._outcomes = [self._shares_after(order) for order in permutations(drained)]

@@ -19,7 +19,9 @@ def whole_pods(law: int, pair: Pair) -> float:
     has_workers = any(
         to.flat and key in drained and not to.has_even_pods for key, to in pair.after.peers.items()
     )
-    if not {1: has_workers, 2: drained, 3: drained, 6: pair.at in drained}.get(law):
+    # A peer has one weight, also if only ztunnels leave out another one.
+    has_ports = drained and any(map(_uneven_ports, pair.setups))
+    if not {1: has_workers or has_ports, 2: drained, 3: drained, 6: pair.at in drained}.get(law):
         return 0
     among_pods = 0 if law == 3 else pair.moved - pair.moved_between_clusters
     return max(pair.old.busiest, pair.new.busiest) + among_pods
@@ -28,8 +30,8 @@ def whole_pods(law: int, pair: Pair) -> float:
 def no_choice_by_port(law: int, pair: Pair) -> float:
     """Istio lets only Envoys choose a cluster by port, only by the ordinary name, and with one weight.
 
-    So the other ports follow the main one, and some of their calls may fail. To prevent that, a port that is
-    not for metrics may take peers out, if no annotation steers, no load doubles, and no other cluster joins.
+    So the other ports follow the main one, and some of their calls may fail. To prevent that, a peer that
+    steering does not name may stand by: for a port of ours that is not for metrics, or if no load doubles.
     """
     can_choose = pair.call.caller == ENVOY and pair.call.name == "ordinary"
     uneven = _uneven_ports(pair.before) | _uneven_ports(pair.after)
@@ -38,9 +40,13 @@ def no_choice_by_port(law: int, pair: Pair) -> float:
     if pair.call.port != _main_port(pair.before):
         return 0 if can_choose and law == 4 else ALL
     few, many = sorted((pair.old, pair.new), key=lambda load: len(load.by_cluster()))
-    takes_out = few.by_cluster().keys() < many.by_cluster().keys() and few.busiest <= 2.01 * many.busiest
-    may_move = uneven - FOR_METRICS and not (can_choose or pair.before.steers)
-    return ALL if takes_out and may_move and law in {1, 2, 6} else 0
+    gone = many.by_cluster().keys() - few.by_cluster().keys()
+    named = {"east", *pair.before.failover, *(key for key, weight in pair.before.weights.items() if weight)}
+    if can_choose or law not in {1, 2, 6} or not gone or gone & named:
+        return 0
+    ours = {port for port in uneven if any(setup.east.serving(port) for setup in pair.setups)}
+    is_bounded = few.busiest <= 2.01 * many.busiest
+    return ALL if ours - FOR_METRICS or (is_bounded and (ours or uneven - FOR_METRICS)) else 0
 
 
 def selector_by_labels(law: int, pair: Pair) -> float:

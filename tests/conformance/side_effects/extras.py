@@ -74,9 +74,9 @@ def _pod(team: str, app: str, labels: dict[str, str] | None = None) -> Extra:
     return lambda drafts, site: drafts[team].pods(site, 1, app, labels)
 
 
-def _ingress(team: str) -> Extra:
+def _ingress(team: str, more: dict[str, str]) -> Extra:
     def add(drafts: dict[str, Draft], site: Site) -> None:
-        labels, draft = {"gateway.networking.k8s.io/gateway-name": "door"}, drafts[team]
+        labels, draft = {"gateway.networking.k8s.io/gateway-name": "door"} | more, drafts[team]
         draft.pods(site, 1, "door", labels, kind=PLAIN, ports={"http-envoy-prom": 15090})
         draft.add(site, "Gateway", "door", {"gatewayClassName": "istio"})
         draft.add(site, "HTTPRoute", "door", {"parentRefs": [{"name": "door"}], "rules": _TO_APP})
@@ -133,7 +133,7 @@ EXTRAS: dict[str, Extra] = {
     "alias": _object("shop", "ServiceExport", "app", {}),
     # Callers, and NetworkPolicies on their way
     "client": _pod("shop", "client"),
-    "ingress": _ingress("shop"),
+    "ingress": _ingress("shop", {"gateway.istio.io/managed": "istio.io-gateway-controller"}),
     **{
         f"egress policy: {app or 'all'} to {' '.join(peers) or 'no peer'}": _network_policy(
             "shop", app, egress=_way_to(*peers)
@@ -176,7 +176,7 @@ EXTRAS: dict[str, Extra] = {
     "lab's route to a subset": _foreign_route_to(
         ORDINARY, {"hosts": ["*"], "gateways": ["none"]}, subset="v2"
     ),
-    "lab's ingress": _ingress("lab"),
+    "lab's ingress": _ingress("lab", {}),  # it cannot call other networks
     "lab's shared Service": _shared_in_lab,
     "lab's Pod": _pod("lab", "other"),
     **{f"lab is closed: {way}": _network_policy("lab", "", **{way: []}) for way in ("ingress", "egress")},

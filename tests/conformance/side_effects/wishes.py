@@ -3,7 +3,8 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from peerd.derive.routing.shares import Backend, Rank, Verdict, shares
+from peerd.derive.routing.shares import Backend, Rank, shares
+from peerd.model.dangers import Verdict
 from peerd.model.routing import OWN_CLUSTER
 from peerd.model.steering import Steering
 from tests.conformance.side_effects.exceptions import min_ready, recovering_peer

@@ -48,7 +48,11 @@ def _west_drained(team):
 
 @pytest.mark.timeout(900)
 def test_a_release_that_adds_a_port_moves_no_calls_and_a_drain_still_holds(team):
-    """Pods of all clusters call both names. A global name stays in a cluster that has Pods."""
+    """Pods of all clusters call both names. A global name stays in a cluster that has Pods.
+
+    West's own ztunnels come home, because east lacks the port and has fewer Pods. On one network, they choose
+    by port instead.
+    """
     east, west, north = team.clusters
     plans, answering = {}, {}
     for cluster in team.clusters:
@@ -56,6 +60,8 @@ def test_a_release_that_adds_a_port_moves_no_calls_and_a_drain_still_holds(team)
             title, stays = f"{cluster}, {name}", name == "global name" and cluster is not north
             answering[title] = [cluster] if stays else [east, west]
             plans[title] = Stream(cluster, [host(RELEASE)], old_answers(*answering[title]))
+            if cluster is west and not team.is_flat:
+                answering[title] = [west]
     outside_west = [title for title, plan in plans.items() if plan.cluster is not west]
     with port_release.installed(team.clusters, shop.WITH_GLOBAL_NAME) as release, streaming(plans) as streams:
         began = time.monotonic()

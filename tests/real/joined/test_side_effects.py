@@ -43,4 +43,4 @@ def test_a_backup_pod_and_a_new_port_move_no_call(team):
         service["spec"]["ports"].append({"name": "http-metrics", "port": 9090, "targetPort": 8080})
         east.apply(service)
         expect_calls_in(west, east, "with a new port")
-        shop.in_status(east, NAME, "may fail on port 9090")
+        shop.in_status(east, NAME, "because it lacks port 9090")

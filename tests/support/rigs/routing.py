@@ -7,7 +7,7 @@ from peerd.model.address import ip_text
 from peerd.model.changes import ProbeChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, Probed, ProbedAddress
-from peerd.publish.service_conditions import service_conditions
+from peerd.publish.service_conditions import ROUTED, service_conditions
 from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.rigs.clusters import Cluster, node, pod, put, remote_gateway, service, system
@@ -124,3 +124,12 @@ def percent(mesh, host=HOST, **client):
     """Return each cluster's share in whole per cent. A share below one in a million does not count."""
     shares = mesh.shares(host, **client)
     return {cluster: round(100 * share) for cluster, share in shares.items() if share > 1e-6}
+
+
+def routed_of(cluster, service="shop/reviews"):
+    """Return the condition `Routed` of a Service."""
+    names = [name for name in cluster.federation.values() if name.service == service]
+    conditions = service_conditions(
+        cluster.world.mesh.settings.cluster_id, names, cluster.problems(f"Service/{service}")
+    )
+    return next(each for each in conditions if each.type == ROUTED)

@@ -197,14 +197,13 @@ def test_only_the_gateway_that_peers_know_has_the_hop():
     assert (mesh.percent(), codes(mesh)) == (HOP, {("second", "HopOnOtherGateway")})
 
 
-@pytest.mark.provokes("EnvoysDialOtherPort")
 def test_the_hop_serves_other_ports_on_a_shared_network_and_avoids_dead_addresses():
     mesh, link = mesh_of(ours()), "istio-system/north"
     mesh.east.apply([remote_gateway("north", "west", "198.51.100.30", "198.51.100.31", data=30008)])
     change(mesh, "north", system("west"))
     mesh.results("north", Probed((ProbedAddress("198.51.100.31:30008", FAILING),)))
     mesh.east.apply([MirrorSyncChange({"west": True, "north": True})])  # not the mirror of the nodes
-    expected = {"ClustersShareNetwork", "DeadAddressStillUsed", "EnvoysDialOtherPort"}
+    expected = {"ClustersShareNetwork", "DeadAddressStillUsed"}
     assert set(mesh.east.codes(f"Gateway/{link}")) == expected
     mesh.east.apply(hop_of_addon())
     assert (mesh.percent(), set(mesh.of_envoys()), mesh.east.codes(f"Gateway/{link}")) == (HOP, {"hop"}, [])

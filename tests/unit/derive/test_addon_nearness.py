@@ -8,7 +8,18 @@ from peerd.model.changes import MirrorSyncChange
 from tests.support.builders import attached
 from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, ORDINARY, mesh_of, ours, routed
 from tests.support.rigs.clusters import node, put, put_all
-from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
+from tests.support.rigs.routing import (
+    FAILING,
+    GOOD,
+    HOST,
+    SERVICE,
+    change,
+    notes,
+    pods,
+    reviews,
+    routed_of,
+    scale,
+)
 
 DISTRIBUTION = "networking.istio.io/traffic-distribution"
 HALVES = {"west": 50, "north": 50}
@@ -96,7 +107,8 @@ def test_a_port_that_the_nearer_peer_lacks_sends_no_call_farther_and_is_reported
     mesh = preferring("PreferClose", IN_WEST, wide)
     change(mesh, "north", wide)
     assert mesh.percent() == {"west": 100}
-    assert "PortNotInAllPeers" in mesh.east.codes("Service/shop/reviews")
+    routed = routed_of(mesh.east)
+    assert (routed.status, "port 81 fail" in routed.message) == ("False", True)
 
 
 def test_an_order_of_fail_over_comes_first():

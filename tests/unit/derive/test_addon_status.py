@@ -380,9 +380,7 @@ def test_the_label_that_an_istiod_may_forget_is_reported_until_the_namespace_has
 
 
 @pytest.mark.provokes("DeadAddressStillUsed")
-@pytest.mark.parametrize(
-    ("port", "codes"), [(15008, []), (31008, ["DeadAddressStillUsed", "EnvoysDialOtherPort"])]
-)
+@pytest.mark.parametrize(("port", "codes"), [(15008, []), (31008, ["DeadAddressStillUsed"])])
 def test_a_dead_address_that_ztunnels_keep_is_reported(port, codes):
     mesh, healths = mesh_of(ours()), {"198.51.100.20": FAILING, "198.51.100.21": GOOD}
     mesh.link("west", *healths, data=port)

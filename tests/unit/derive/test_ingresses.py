@@ -11,7 +11,7 @@ from tests.support.builders.kube_objects import pod, service
 from tests.support.rigs.addon import GUARDED, ORDINARY, istiods_of, mesh_of, ours
 from tests.support.rigs.clusters import put, put_all
 from tests.support.rigs.drafted import Drafted
-from tests.support.rigs.routing import HOST, SERVICE, change, notes, pods
+from tests.support.rigs.routing import HOST, SERVICE, change, notes
 from tests.support.rigs.tenants import gateway_with_hop
 
 MANAGED = "gateway.istio.io/managed"
@@ -64,8 +64,8 @@ BY_HAND = attached(
         ],
     ],
 )
-def test_each_form_of_route_is_reported_before_a_fail_over_until_the_label_is_set(routes):
-    mesh = mesh_of(ours(), *pods("east"), proxy(), gateway(istio="ingress"))
+def test_each_form_of_route_is_reported_in_a_fail_over_until_the_label_is_set(routes):
+    mesh = mesh_of(ours(), proxy(), gateway(istio="ingress"))
     assert reported(mesh) == {"IngressLacksLabel"}
     mesh.east.apply(put_all(*routes))
     assert reported(mesh) == BOTH

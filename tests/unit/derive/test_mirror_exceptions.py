@@ -123,13 +123,12 @@ def test_a_backend_is_cut_off_if_our_waypoint_lacks_the_family_of_its_only_peer(
     assert conditions(mesh.east)["Routed"].reason == "BackendCutOff"
 
 
-@pytest.mark.parametrize(
-    ("address", "port", "code"),
-    [(ADDRESSES["west"], 31008, "EnvoysDialOtherPort"), ("2001:db8::20", 15008, "GatewayLacksIpFamily")],
-)
-def test_with_the_hop_a_gateway_that_envoys_cannot_dial_matters_only_once_they_bypass_it(address, port, code):
-    mesh = mesh_of(ours(GUARDED), *put_all(*attached.waypoint()), *hop_of_addon())
-    mesh.link("west", address, data=port)
+def test_with_the_hop_a_gateway_in_another_ip_family_matters_only_once_envoys_bypass_it():
+    mesh, code = (
+        mesh_of(ours(GUARDED), *put_all(*attached.waypoint()), *hop_of_addon()),
+        "GatewayLacksIpFamily",
+    )
+    mesh.link("west", "2001:db8::20")
     assert code not in mesh.east.codes(WEST)
     mesh.east.apply(put_all(attached.attached("DestinationRule", host=ORDINARY, trafficPolicy=STICKY)))
     assert code in mesh.east.codes(WEST)

@@ -43,7 +43,7 @@ def test_calls_leave_a_node_that_fails_its_probes():
     assert nodes(mesh) == {*NODES}
     probed(mesh, n0=FAILING)
     assert nodes(mesh) == {*NODES[1:]}
-    assert mesh.east.codes("Gateway/istio-system/west") == ["EnvoysDialOtherPort"]
+    assert mesh.east.codes("Gateway/istio-system/west") == []
 
 
 def test_calls_follow_the_nodes_that_the_peer_announces():

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.rigs.addon import ORDINARY, Addon
 from tests.support.rigs.clusters import service
-from tests.support.rigs.routing import FAILING, HOST, SERVICE, Mesh, change, notes
+from tests.support.rigs.routing import FAILING, HOST, SERVICE, Mesh, change, notes, routed_of
 from tests.support.rigs.uneven_pods import ENTRY, METRICS, NEW, SHARED, WEB, members, mesh_in, percent
 
 ADMIN = {"name": "http-admin", "port": 6060, "targetPort": "admin"}
@@ -91,11 +91,15 @@ def only_west_has(port, *, west=2, north=2, annotations=None):
 
 
 @pytest.mark.parametrize("host", [ORDINARY, HOST])
-def test_another_port_takes_a_peer_out_unless_that_would_more_than_double_a_load(host):
+def test_without_a_pod_here_another_port_takes_a_peer_out_unless_a_load_would_more_than_double(host):
     assert percent(only_west_has(NEW), host) == {"west": 100}
     mesh = only_west_has(NEW, north=3)
     assert percent(mesh, host) == {"west": 40, "north": 60}
-    assert "PortNotInAllPeers" in mesh.east.codes(SERVICE)
+    routed = routed_of(mesh.east)
+    assert (routed.reason, "north fails some calls, because it lacks port 9000" in routed.message) == (
+        "CallsFail",
+        True,
+    )
 
 
 def test_metrics_steering_and_a_drain_let_no_port_take_a_peer_out():
@@ -111,7 +115,8 @@ def test_metrics_steering_and_a_drain_let_no_port_take_a_peer_out():
 
 def test_the_service_reports_a_port_that_only_a_standby_serves():
     mesh = only_west_has(NEW, annotations=notes(failover="north"))
-    assert "PortNotInAllPeers" in mesh.east.codes(SERVICE)
+    routed = routed_of(mesh.east)
+    assert (routed.status, "port 9000 fail" in routed.message) == ("False", True)
 
 
 @pytest.mark.parametrize("canaries", [0, 1])

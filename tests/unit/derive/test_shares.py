@@ -2,7 +2,8 @@
 
 import pytest
 
-from peerd.derive.routing.shares import Backend, Rank, Verdict, shares
+from peerd.derive.routing.shares import Backend, Rank, shares
+from peerd.model.dangers import Verdict
 from peerd.model.routing import OWN_CLUSTER, Health, Reason
 from peerd.model.steering import Steering
 from tests.support.rigs.routing import Mesh, scale
@@ -31,6 +32,10 @@ WEIGHTS = Steering(weights=(("east", 1), ("west", 3)))
         (2, Verdict.STANDBY, WEIGHTS, {"east": 25, "west": 75}),
         (1, Verdict.STANDBY, Steering(min_ready=2), {"east": 100}),
         (1, Verdict.STANDBY, Steering(("west",), min_ready=2), {"east": 50, "west": 50}),
+        (2, Verdict.AVOIDED, Steering(), {"east": 100}),
+        (1, Verdict.AVOIDED, Steering(), {"east": 33, "west": 67}),
+        (0, Verdict.AVOIDED, Steering(), {"west": 100}),
+        (2, Verdict.AVOIDED, WEIGHTS, {"east": 25, "west": 75}),
         (2, Verdict.STRICT_STANDBY, WEIGHTS, {"east": 100}),
         (0, Verdict.STRICT_STANDBY, WEIGHTS, {"west": 100}),
         (2, Verdict.CLOSED, WEIGHTS, {"east": 100}),

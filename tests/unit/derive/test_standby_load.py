@@ -7,7 +7,7 @@ from tests.support.builders.attached import attached, waypoint
 from tests.support.reported import Reported
 from tests.support.rigs.addon import GUARDED, HTTP, ORDINARY, mesh_of, ours
 from tests.support.rigs.clusters import put, put_all
-from tests.support.rigs.routing import FAILING, RECOVERING, SERVICE, change, notes, pods, scale
+from tests.support.rigs.routing import FAILING, RECOVERING, SERVICE, change, notes, pods, routed_of, scale
 
 WITH_METRICS = HTTP, {"name": "http-metrics", "port": 9090}
 WITH_GRPC = HTTP, {"name": "grpc", "port": 9090}
@@ -29,14 +29,10 @@ def warnings(mesh):
 @pytest.mark.provokes("LargerPeerStandsBy")
 def test_a_new_port_moves_no_call_of_envoys_and_the_status_names_it_for_ztunnels(flat):
     mesh = one_here_and_six_in_west(ours(ports=WITH_GRPC), flat=flat)
-    assert (mesh.percent(), warnings(mesh)) == ({"east": 14, "west": 86}, [])
-    assert Reported("PortNotInAllPeers", "9090") in mesh.east.problems(SERVICE)
-    scale(mesh, "east", 6)
     assert (mesh.of_envoys(), mesh.of_envoys(port=9090), mesh.percent()) == ({"west": 6}, {}, {"east": 100})
-    conditions = service_conditions("east", [mesh.east.federation[f"shop/{ORDINARY}"]], {})
-    assert "lacks port 9090" in next(each.message for each in conditions if each.type.endswith("Routed"))
+    assert warnings(mesh) == [Reported("LargerPeerStandsBy", "at least 4 times", "west")]
+    assert "west stands by for ztunnels, because it lacks port 9090" in routed_of(mesh.east).message
     change(mesh, "north", ours(ports=WITH_GRPC), *pods("north", 5))
-    mesh.east.apply(pods("east", 6, ready=False)[1:])
     assert warnings(mesh) == [Reported("LargerPeerStandsBy", "at least 2 times", "west")]
     change(mesh, "west", ours(ports=WITH_GRPC))
     assert (mesh.percent(), warnings(mesh)) == ({"east": 8, "west": 50, "north": 42}, [])
@@ -50,7 +46,7 @@ def test_a_missing_port_does_not_overrule_steering(flat, steering):
     mesh.east.apply([ours(ports=WITH_METRICS, annotations=notes(**steering))])
     assert (mesh.percent(), warnings(mesh)) == (before, [])
     assert before["west"] >= 75
-    assert Reported("PortNotInAllPeers", "9090") in mesh.east.problems(SERVICE)
+    assert "fails some calls, because it lacks port 9090" in routed_of(mesh.east).message
 
 
 @pytest.mark.provokes("CallsStayOnNode")

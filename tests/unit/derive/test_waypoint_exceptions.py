@@ -23,6 +23,7 @@ from tests.support.builders.attached import (
 from tests.support.builders.kube_objects import kube_object, namespace, pod, service
 from tests.support.rigs.clusters import Cluster, eastwest_gateway, system
 from tests.support.rigs.hop import hop_of_addon
+from tests.support.rigs.routing import routed_of
 from tests.support.rigs.two_waypoints import (
     BOUND,
     DENY,
@@ -233,6 +234,6 @@ def test_a_gateway_on_a_service_without_a_selector_runs_on_no_pod():
     door = pod("door", "door", "10.8.0.1", namespace="edge", ambient=False, ports={"http-envoy-prom": 15090})
     routes = by_hand, route(parents=[{"name": "public", "namespace": "edge"}])
     east, _ = linked([door, *routes, service("door", namespace="edge")])
-    assert "IngressMissesPeers" in east.codes(SERVICE)
+    assert "gateway edge/door cannot call other networks" in routed_of(east).message
     write(east, service("door", namespace="edge", selector={}))
-    assert "IngressMissesPeers" not in east.codes(SERVICE)
+    assert "edge/door" not in routed_of(east).message

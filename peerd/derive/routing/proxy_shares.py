@@ -1,4 +1,7 @@
-"""Asks `shares` once for each group of ports, where ztunnels choose by port (without an istiod)."""
+"""Asks `shares` for the proxies that need an answer of their own: by kind, and by port.
+
+A danger may concern only ztunnels or only Envoys. And where peerd serves the ztunnels, they choose by port.
+"""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -7,7 +10,8 @@ from msgspec.structs import replace
 
 from peerd.derive.local.port_order import port_groups
 from peerd.derive.routing.port_plans import PortPlan
-from peerd.derive.routing.shares import Backend, Shares, shares
+from peerd.derive.routing.shares import NO_STEERING, Backend, Shares, shares
+from peerd.model.dangers import Proxies
 from peerd.model.routing import CallShare
 from peerd.model.steering import Steering
 
@@ -17,6 +21,32 @@ class PortShares(NamedTuple):
 
     ports: frozenset[int]
     shares: Shares
+
+
+def shares_of_proxies(backends: Sequence[Backend], steering: Steering = NO_STEERING) -> Shares:
+    """Turn dangers into verdicts. A cluster that only one kind of proxy calls is `left_by` the other."""
+
+    def seen_by(proxies: Proxies) -> Shares:
+        return shares([_with_verdict(to, proxies) if to.dangers else to for to in backends], steering)
+
+    if all(each.proxies is Proxies.ALL for to in backends for each in to.dangers):
+        return seen_by(Proxies.ALL)
+    ztunnels, envoys = seen_by(Proxies.ZTUNNELS), seen_by(Proxies.ENVOYS)
+    if ztunnels.weighted or envoys.weighted:
+        return seen_by(Proxies.ALL)  # there is one set of weights for all proxies
+    routes = dict(ztunnels.routes)
+    for link, other in envoys.routes.items():
+        if other.share and not routes[link].share:
+            routes[link] = replace(other, left_by=Proxies.ZTUNNELS)
+        elif routes[link].share and not other.share:
+            routes[link] = replace(routes[link], left_by=Proxies.ENVOYS)
+    return replace(ztunnels, routes=routes)
+
+
+def _with_verdict(to: Backend, proxies: Proxies) -> Backend:
+    return to._replace(
+        verdict=max([to.verdict, *(each.verdict for each in to.dangers if each.proxies & proxies)])
+    )
 
 
 def shares_by_port(backends: Sequence[Backend], steering: Steering, plan: PortPlan) -> list[PortShares]:
@@ -30,7 +60,7 @@ def shares_by_port(backends: Sequence[Backend], steering: Steering, plan: PortPl
         pods = {link: sum(n for own, n in sets if ports <= own) for link, sets in plan.pods.items() if ports}
         serving = [to._replace(pods_on_port=pods[to.link]) for to in backends if pods.get(to.link)]
         others = [] if results else [to._replace(pods=0) for to in backends if not pods.get(to.link)]
-        results.append(PortShares(ports, shares(serving + others, steering)))
+        results.append(PortShares(ports, shares_of_proxies(serving + others, steering)))
         if not results[0].shares.weighted:  # only the main port's Pods count for `min-ready`
             steering = replace(steering, min_ready=0)
     return results
