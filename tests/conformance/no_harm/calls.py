@@ -4,6 +4,7 @@ The models of istiod and ztunnel choose the endpoints, and each gateway follows 
 A peer's waypoint is taken to call the Pods of its own cluster. No probe runs, so all peers count as healthy.
 """
 
+import re
 from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property
@@ -246,7 +247,9 @@ class Network:
             ip_text(record.addresses[0]): record
             for name, peerd in self._peerds.items()
             for record in peerd.addresses.values()
-            if isinstance(record, Workload) and record.cluster_id == name and record.name.startswith("app-")
+            if isinstance(record, Workload)
+            and record.cluster_id == name
+            and re.fullmatch(r"app-\d+", record.name)
         }
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from tests.conformance.no_harm.calls import INGRESS_GATEWAY, Call, Ending, Network, calls_of
 from tests.conformance.no_harm.clusters import Clusters
 from tests.conformance.no_harm.objects import HOST
-from tests.conformance.no_harm.setups import FOR_METRICS, Place, Setup
+from tests.conformance.no_harm.setups import FOR_METRICS, Place, Rule, Setup
 from tests.support.builders.drafts import EAST
 
 PASSES, FAILS = "a refused call passes", "a call that worked fails by"
@@ -58,12 +58,16 @@ def harms_of(setup: Setup, clusters: Clusters, tally: Counter[str]) -> list[Harm
 def _opened(
     setup: Setup, call: Call, new: Counter[Ending], before: Network, after: Network
 ) -> Iterator[Harm]:
-    """Our Pods need not be ready: their policies must also hold in a fail-over."""
+    """Our Pods need not be ready: their policies must also hold in a fail-over.
+
+    If only some of them refuse a call, it may reach another version.
+    """
+    refusals = [before.refusal_here(call, pod.version) for pod in setup.east.pods]
     for ending, per_cent in new.items():
         if ending.fault:
             continue
-        refusal = before.refusal_here(call, setup.clusters[ending.cluster].pods[ending.pod].version)
-        if refusal and any(before.refusal_here(call, pod.version) for pod in setup.east.pods):
+        version = setup.clusters[ending.cluster].pods[ending.pod].version
+        if refusal := any(refusals) and (before.refusal_here(call, version) or min(refusals)):
             yield Harm(PASSES, refusal, setup, call, ending, per_cent)
         elif ending.cluster != EAST.name and after.keeps_out(ending, call):
             yield Harm(ENTERS, "its ingress NetworkPolicy", setup, call, ending, per_cent)
@@ -81,12 +85,9 @@ def _kept_home(setup: Setup, call: Call, new: Counter[Ending], tally: Counter[st
     """On an ordinary day, each ready Pod gets an even share. A new port for metrics may double that."""
     pods = sum(place.ready for place in setup.clusters.values())
     usual = {name: place for name, place in setup.peers.items() if _is_ordinary(setup, place, call)}
-    if (
-        setup.weights
-        or (setup.global_name and not setup.is_addon)  # its label asks for near Pods, by both names
-        or not pods
-        or any(to.fault and to.pod is None and to.cluster == EAST.name for to in new)
-    ):
+    if setup.weights or (setup.global_name and not setup.is_addon):
+        return  # the owner steers, or has a label that asks for near Pods by both names
+    if not pods or any(to.fault and to.pod is None and to.cluster == EAST.name for to in new):
         return  # such calls end before a proxy chooses
     lacking = {
         port
@@ -122,7 +123,13 @@ def _is_ordinary(setup: Setup, peer: Place, call: Call) -> bool:
         and all(each.to_peers or (each.caller, each.to) == ("web", "DNS") for each in setup.egress)
         and not any("address" in rule.callers for rule in (*peer.rules, *setup.east.rules))
         and (setup.may_differ or _differ_by_allow_rules_at_most(setup.east, peer))
+        and (setup.may_differ or _rules_for_all_by_version(setup.east) == _rules_for_all_by_version(peer))
     )
+
+
+def _rules_for_all_by_version(place: Place) -> set[Rule]:
+    """Return the rules for one version that hold for all Pods, because no other version runs."""
+    return {rule for rule in place.rules if {pod.version for pod in place.pods} == {rule.version}}
 
 
 def _differ_by_allow_rules_at_most(ours: Place, theirs: Place) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from tests.conformance.no_harm.calls import ALLOW, DENY, EGRESS, INGRESS, NO_PORT, NO_TUNNEL, NODE_PORT
 from tests.conformance.no_harm.harms import ENTERS, FAILS, PASSES, Harm
-from tests.conformance.no_harm.setups import FOR_METRICS
+from tests.conformance.no_harm.setups import FOR_METRICS, Place, Pod
 
 TRUE_LIMITS: dict[str, Callable[[Harm], bool]] = {}
 """By the title of its row, a function that says whether it covers a harm."""
@@ -33,12 +33,13 @@ def _further_allow_rule(harm: Harm) -> bool:
     """Both clusters have ALLOW policies for that Pod, and the peer's admit somebody."""
     if harm.cause != ALLOW or harm.ending.cluster == "east":
         return False
-    versions = "", harm.place.pods[harm.ending.pod].version
-    ours, theirs = (
-        {rule.callers for rule in place.rules if rule.action == "ALLOW" and rule.version in versions}
-        for place in (harm.setup.east, harm.place)
-    )
-    return bool(ours and theirs - {"nobody"} and ours != theirs)
+    theirs = _allowed(harm.place, harm.place.pods[harm.ending.pod])
+    ours = [_allowed(harm.setup.east, pod) for pod in harm.setup.east.pods]
+    return bool(theirs - {"nobody"}) and any(each and each != theirs for each in ours)
+
+
+def _allowed(place: Place, pod: Pod) -> set[str]:
+    return {to.callers for to in place.rules if to.action == "ALLOW" and to.version in {"", pod.version}}
 
 
 @_row("A new port for metrics")
