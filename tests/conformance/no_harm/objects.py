@@ -6,7 +6,7 @@ from itertools import groupby
 from random import Random
 from typing import Any
 
-from tests.conformance.no_harm.setups import PORTS, Egress, Place, Rule, Setup
+from tests.conformance.no_harm.setups import NODE_PORT, PORTS, Egress, Place, Rule, Setup
 from tests.support.builders import kube_objects
 from tests.support.builders.drafts import BY_RULE, EAST, Draft, Member, Site, running_gateway
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
@@ -179,7 +179,7 @@ def _egress_policies(egress: Egress) -> Iterator[Tree]:
     dns = {"ports": [{"port": 53, "protocol": "UDP"}]}
     yield _network_policy("egress", namespace, pods, "egress", [dns, *EGRESS[egress.to]])
     if egress.to_peers:
-        rules = [{"ports": _HBONE}, {"to": [_OUR_GATEWAY]}]
+        rules = [{"ports": [*_HBONE, {"port": NODE_PORT, "protocol": "TCP"}]}, {"to": [_OUR_GATEWAY]}]
         yield _network_policy("to-other-clusters", namespace, pods, "egress", rules)
 
 

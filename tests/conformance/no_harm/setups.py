@@ -22,6 +22,7 @@ PORTS: dict[str, dict[str, Any]] = {
     "9102": {"name": "metrics", "port": 9102, "targetPort": 9102},
 }
 FOR_METRICS = {9090, 9102}
+NODE_PORT = 31008
 _NUMBERS = {"east": 1, "west": 2, "north": 3}
 
 
@@ -109,7 +110,7 @@ class Setup(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True)
     def site(self, name: str) -> Site:
         place = self.clusters[name]
         network = EAST.network if place.flat or name == "east" else f"{name}-net"
-        return Site(name, _NUMBERS[name], network, EAST.region, 31008 if place.node_port else 15008)
+        return Site(name, _NUMBERS[name], network, EAST.region, NODE_PORT if place.node_port else 15008)
 
     def text(self) -> str:
         return msgspec.json.encode(self).decode()
