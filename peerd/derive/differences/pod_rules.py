@@ -30,6 +30,9 @@ from peerd.model.keys import MAY_DIFFER
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.record import Record, shared
 
+_NOBODY = hash_of(ALLOW, "no rule")
+"""ALLOW policies without a single rule refuse every caller, so they count like one more DENY rule."""
+
 
 class _Policy(Record, frozen=True):
     """What one AuthorizationPolicy refuses."""
@@ -37,6 +40,7 @@ class _Policy(Record, frozen=True):
     name: str
     rules: frozenset[int]
     names_callers: bool
+    admits: bool  # it has an ALLOW rule
     scope: str | None  # the namespace to whose Pods it applies, or "" for the mesh; None if it selects some
 
 
@@ -134,7 +138,8 @@ class PodPolicies:
         scopes = {PolicyScope.GLOBAL: "", PolicyScope.NAMESPACE: meta.namespace}
         scope = None if policy.spec.references else scopes.get(scope_of(policy, mesh.config.root_namespace))
         callers = (to for to in conditions_of(policy) if to.attribute in OF_CALLER and to.values != ("*",))
-        return _Policy(key, frozenset(rules), any(True for _ in callers), scope)
+        admits = action == ALLOW and bool(policy.spec.rules)
+        return _Policy(key, frozenset(rules), any(True for _ in callers), admits, scope)
 
     def _of_service(self, ctx: Context, service: str) -> tuple[_OwnRules, ...]:
         """Return one record, or none if we have no service `<namespace>/<name>`."""
@@ -201,7 +206,8 @@ class PodPolicies:
 
 
 def _rules(policies: Sequence[_Policy]) -> frozenset[int]:
-    return frozenset[int]().union(*(each.rules for each in policies))
+    rules = frozenset[int]().union(*(each.rules for each in policies))
+    return rules | {_NOBODY} if ANY_ALLOW in rules and not any(each.admits for each in policies) else rules
 
 
 def _listed(rules: frozenset[int]) -> tuple[int, ...]:

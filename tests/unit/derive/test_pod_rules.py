@@ -130,6 +130,9 @@ CASES = {
     "no NetworkPolicy": ([ingress()], [], CLOSED),
     "a further DENY": ([deny()], [deny(of("lab", "test"))], STANDS_BY),
     "the only ALLOW": ([], [allow(of("shop"))], STANDS_BY),
+    "an ALLOW that admits nobody there": ([allow(of("shop"))], [allow()], STANDS_BY),
+    "an ALLOW that admits nobody here": ([allow()], [allow(of("shop"))], CLOSED),
+    "a default beside an ALLOW": ([allow(of("shop"))], [allow(name="nothing"), allow(of("shop"))], OPEN),
     "a further ALLOW rule": ([allow(of("shop"))], [allow(of("shop"), of("billing"))], OPEN),
     "a further ALLOW rule here": ([allow(of("shop", "billing"))], [allow(of("shop"))], OPEN),
     "lists, rules and policies": (
