@@ -139,9 +139,10 @@ def _authorization_policies(rules: tuple[Rule, ...], spelling: int) -> Iterator[
     for number, group in enumerate([[rule] for rule in ordered] if otherwise() else groups):
         (action, _, version), namespace = group[0], "shop"
         written = [
-            _written(*RULES[rule.callers], as_when=otherwise(), backwards=otherwise())
+            _written(*RULES[callers], as_when=otherwise(), backwards=otherwise())
             for rule in group
             if rule.callers != "nobody"
+            for callers in (rule.callers.split(" and ") if otherwise() else [rule.callers])
         ]
         spec: Tree = {"rules": written * (1 + otherwise())}
         if action == "DENY" or not otherwise():
