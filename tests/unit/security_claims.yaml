@@ -193,6 +193,10 @@ added-names:
 remote-fields:
   - tests/conformance/denials/test_denials.py::test_peerd_still_opens_the_ways_that_were_recorded_as_safe
   - tests/real/joined/test_denials.py::test_a_deny_holds_although_a_route_leads_to_another_service
+pod-rules:
+  - tests/unit/derive/test_pod_rules.py::test_a_difference_has_its_verdict
+gateway-consent:
+  - tests/unit/derive/test_closed_pods.py::test_only_a_policy_that_means_the_gateway_opens_the_service
 remote-waypoint:
   - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
   - tests/unit/derive/test_two_waypoints.py::test_that_holds_in_mode_standalone_too
@@ -328,7 +332,7 @@ traffic-sources:
 policy-digests:
   - tests/unit/derive/test_differences.py::test_no_name_or_text_of_a_policy_is_sent
   - tests/unit/derive/test_differences.py::test_only_the_setting_off_withholds_digests
-  - tests/unit/derive/test_differences.py::test_a_peers_policy_changes_nothing_that_is_pushed_or_written
+  - tests/unit/derive/test_differences.py::test_a_peers_further_allow_changes_nothing_that_is_pushed_or_written
   - tests/unit/peering/test_digests.py::test_unusable_digests_are_dropped
 peer-text:
   - tests/unit/observe/test_mesh.py::test_the_page_shows_links_of_other_clusters_and_escapes_their_text

@@ -5,6 +5,7 @@ admit all namespaces anyway. An AuthorizationPolicy with `ipBlocks` sees only th
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from ipaddress import ip_network
 from itertools import islice
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -18,6 +19,7 @@ from peerd.derive.network.ends import Ends, PeerEnds, gateway_without_pods
 from peerd.derive.network.openings import find_openings
 from peerd.derive.network.rules import Direction, Drop, End, admits_all_pods, is_peer, is_port, selects
 from peerd.derive.policy.admission import reads_addresses
+from peerd.derive.policy.allowed_addresses import AllowedAddresses, allowed_blocks
 from peerd.derive.problems import keyed, some_of
 from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.authorization import Action, Authorization
@@ -44,6 +46,7 @@ class ClosedPods:
         waypoints: Callable[[Context, ServiceInfo], list[str]],
     ) -> None:
         self._given, self._ends, self._waypoints = given, ends, waypoints
+        self._addresses = AllowedAddresses(engine, given.policies.wire, given.inputs.pods)
         peers = engine.index("all peers as ends", ends.peers, lambda _key, _peer: (ONLY,))
         self.flat = engine.derive("Pods of peers on our network", peers, _flat_peers)
         policies = given.inputs.authorizations, given.inputs.network_policies
@@ -68,6 +71,11 @@ class ClosedPods:
         unknown = gateway_without_pods(self._given.settings.system_namespace, EAST_WEST_CLASS)
         drops = self._without_consent(ctx, info, self._gateways(ctx) or [unknown])
         return [policy for drop in islice(drops, NETWORK_POLICY_DROPS.value) for policy in drop.policies]
+
+    def admitting_by_address(self, ctx: Context, info: ServiceInfo) -> list[str]:
+        """Return the policies of a service's ztunnels that admit some ambient callers by their address."""
+        policies = {to for each in self._at_ztunnels(ctx, info) for to in each if allowed_blocks(to)}
+        return sorted(to.resource_name for to in policies if self._addresses.holds(ctx, to) == {True, False})
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:
         info, names = scoped.info, self._given.global_services
@@ -132,20 +140,32 @@ class ClosedPods:
             for source in sources if policies else ():
                 yield Drop(Direction.INGRESS, source, pods, HBONE_PORT, policies, is_sure=True)
 
+    def _at_ztunnels(self, ctx: Context, info: ServiceInfo) -> Iterator[list[Authorization]]:
+        """Yield the policies of each kind of a service's Pods, unless these see only its waypoint."""
+        for kind in () if info.service.has_waypoint else ctx.find(self._given.kinds.kinds, info.key):
+            if kind.has_ztunnel and kind.entry.ports:
+                yield self._given.policies.at(ctx, kind.namespace, kind.policies)
+
     def _address_readers(self, ctx: Context, info: ServiceInfo) -> set[str]:
-        """Return the policies of a service's ztunnels that would judge the address of our gateway."""
-        if info.service.has_waypoint:
-            return set()
-        given = self._given
-        kinds = (
-            kind for kind in ctx.find(given.kinds.kinds, info.key) if kind.has_ztunnel and kind.entry.ports
+        """Return the policies of a service's ztunnels that would misjudge the address of our gateway."""
+        readers = set()
+        for policies in self._at_ztunnels(ctx, info):
+            readers |= {
+                *_rely_on_addresses(policies),
+                *(to for to in policies if self._favours_gateway(ctx, to)),
+            }
+        return (
+            set() if not readers or self._direct_callers(ctx, info) else {to.resource_name for to in readers}
         )
-        readers = {
-            policy.resource_name
-            for kind in kinds
-            for policy in _rely_on_addresses(given.policies.at(ctx, kind.namespace, kind.policies))
-        }
-        return set() if not readers or self._direct_callers(ctx, info) else readers
+
+    def _favours_gateway(self, ctx: Context, policy: Authorization) -> bool:
+        """Return whether *policy* allows the address of our gateway, but not those of all ambient Pods."""
+        if not (blocks := allowed_blocks(policy)):
+            return False
+        addresses = [ip_network(each)[0] for gateway in self._gateways(ctx) for each in gateway.ranges]
+        return any(
+            each in block for each in addresses for block in blocks
+        ) and False in self._addresses.holds(ctx, policy)
 
 
 def _consents(policy: NetworkPolicy, pods: End, gateways: Sequence[End]) -> bool:

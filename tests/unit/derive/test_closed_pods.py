@@ -38,8 +38,8 @@ def block(cidr):
     return {"ipBlock": {"cidr": cidr}}
 
 
-def addresses(field="ipBlocks"):
-    return {"from": [{"source": {field: ["10.9.0.0/16"]}}]}
+def addresses(field="ipBlocks", cidr="10.9.0.0/16"):
+    return {"from": [{"source": {field: [cidr]}}]}
 
 
 def owner(mode, *objects, network="east"):
@@ -74,6 +74,8 @@ CASES = {
     "an allowed range": ([policy("p", addresses())], MISSES),
     "all but a range": ([policy("p", addresses("notIpBlocks"), callers("*"))], MISSES),
     "a range beside identities": ([policy("p", addresses(), callers("*"))], set()),
+    "the range of the gateway": ([policy("p", addresses(cidr="10.1.254.0/24"), callers("*"))], MISSES),
+    "a range with all Pods": ([policy("p", addresses(cidr="10.0.0.0/8"), callers("*"))], set()),
     "a dry run": ([policy("p", addresses(), action="DENY", annotations={"istio.io/dry-run": "true"})], set()),
 }
 

@@ -308,8 +308,8 @@ def test_too_many_selectors_are_equal_or_not_compared(selectors):
 
 
 @pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
-def test_a_peers_policy_changes_nothing_that_is_pushed_or_written(mode):
-    east, west = serving("east", mode=mode), serving("west")
+def test_a_peers_further_allow_changes_nothing_that_is_pushed_or_written(mode):
+    east, west = serving("east", policy("b", B), mode=mode), serving("west", policy("b", B))
     hear(east, west)
     before = {part: dict(records) for part, records in east.parts.items()}
     west.apply([policy("a", A)])
