@@ -4,6 +4,7 @@ There is one WorkloadEntry for each remote Workload. An entry for endpoints behi
 and its weight is the Workload's capacity. An entry on the local network stands for one Pod.
 """
 
+from functools import partial
 from itertools import islice
 
 from msgspec.structs import replace
@@ -42,17 +43,9 @@ class _ImportFacts(Record, frozen=True):
 
 
 class RemoteWorkloadEntries:
-    """Turns remote Workloads into WorkloadEntries. `table` has them by `WorkloadEntry/<namespace>/<name>`."""
+    """Turns remote Workloads into WorkloadEntries."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        routing: Routing,
-        targets: Collection[str, EntrySelector],
-        workloads: Collection[str, Workload],
-    ) -> None:
-        self._targets = targets
+    def __init__(self, engine: Engine, given: GivenNames, routing: Routing) -> None:
         self._routing = routing
         # By cluster and the global service's resource name.
         self._origins = engine.index(
@@ -60,10 +53,15 @@ class RemoteWorkloadEntries:
             engine.derive("origins of imports", given.global_services.offers, _import_facts),
             lambda _key, origin: [(origin.cluster, name) for name in origin.names],
         )
-        self.table = engine.derive_many("generated workload entries", workloads, self._workload_entry)
 
-    def _workload_entry(
-        self, ctx: Context, uid: str, workload: Workload
+    def derive(
+        self, engine: Engine, targets: Collection[str, EntrySelector], workloads: Collection[str, Workload]
+    ) -> Collection[str, GeneratedWorkloadEntry]:
+        """Return the entries by which *workloads* join *targets*, by `WorkloadEntry/<namespace>/<name>`."""
+        return engine.derive_many("generated workload entries", workloads, partial(self._entry, targets))
+
+    def _entry(
+        self, selectors: Collection[str, EntrySelector], ctx: Context, uid: str, workload: Workload
     ) -> dict[str, GeneratedWorkloadEntry]:
         """Return the WorkloadEntry of a remote *workload* by key, with labels that ServiceEntries select.
 
@@ -76,7 +74,7 @@ class RemoteWorkloadEntries:
         targets = [
             (target, {port.service_port: port.target_port for port in entry.ports})
             for entry in workload.services
-            if (target := ctx.get(self._targets, entry.service)) is not None
+            if (target := ctx.get(selectors, entry.service)) is not None
         ]
         origin = self._import_of(ctx, workload)
         targets = [(target, ports) for target, ports in targets if self._has_ports(target, ports, origin)]

@@ -11,7 +11,7 @@ from peerd.derive.global_entries.peer_entries import PeerGatewayEndpoints
 from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.global_entries.remote_sidecars import RemoteSidecars
 from peerd.derive.global_entries.routed_entries import RoutedEntries
-from peerd.derive.global_entries.service_entries import EntrySelector, GlobalServiceEntries
+from peerd.derive.global_entries.service_entries import GlobalServiceEntries
 from peerd.derive.global_entries.workload_entries import RemoteWorkloadEntries
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.local_weights.demands import Demands
@@ -133,8 +133,9 @@ class Generation:
             groups.entries(engine, self._services.table, local.table),
             weighted.entries,
         ]
-        self._add_workload_entries(self._services.targets, endpoints)
-        self._add_workload_entries(local.targets, mirrors.weighted_pods)
+        remote = RemoteWorkloadEntries(engine, given, routing)
+        self.tables.append(remote.derive(engine, self._services.targets, endpoints))
+        self.tables.append(remote.derive(engine, local.targets, mirrors.weighted_pods))
         limits = AddonLimits(engine, given, tables, assignments)
         self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics]
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
@@ -159,9 +160,3 @@ class Generation:
         self.diagnostics += [self._services.diagnostics, steering.diagnostics, flags]
         if tables.routing.waypoints:
             self.diagnostics += IngressLimits(engine, given, tables.ingresses, tables.routing).diagnostics
-
-    def _add_workload_entries(
-        self, targets: Collection[str, EntrySelector], workloads: Collection[str, Workload]
-    ) -> None:
-        entries = RemoteWorkloadEntries(self._engine, self._given, self._tables.routing, targets, workloads)
-        self.tables.append(entries.table)
