@@ -23,6 +23,7 @@ This file connects the collections, in dependency order. The rules are in these 
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 from peerd.derive.attachments.protections import Protections
@@ -342,7 +343,6 @@ class World:
     ) -> ServedNames:
         engine, past = self.engine, tables.past
         self._commit_as("gateway_clusters", past.clusters)
-        self._commit_as("gateway_endpoints", tables.exports.groups.add_to(engine, past.endpoints))
         self._commit_as("compared_waypoints", self.global_services.rollouts.compared)
         if given.settings.sends_digests:
             offers = past.add_to(engine, offers)
@@ -350,6 +350,8 @@ class World:
         generation = self._generation(given, tables)
         assignments, mirrors, gateway, subsets = generation.for_addon(self.flat.owned)
         self._assignments = assignments.values
+        self._for_envoys = partial(tables.exports.groups.add_to, engine, avoided=generation.avoided)
+        self._commit_as("gateway_endpoints", self._for_envoys(past.endpoints))
         self._commit_as("hop_replicas", gateway.probed)
         self._commit_as("gateway_egress", gateway.egress.table)
         self._report(*gateway.diagnostics(engine, assignments))
@@ -451,7 +453,7 @@ class World:
         self._commit_as("gateway_listeners", own.listeners)
         self._commit_as("gateway_bridges", own.bridges.ways)
         self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters, own.bridges.clusters)
-        endpoints = exports.groups.add_to(self.engine, own.endpoints)
+        endpoints = self._for_envoys(own.endpoints) if given.settings.mode.has_istiod else own.endpoints
         self._commit_as("gateway_endpoints", endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
 

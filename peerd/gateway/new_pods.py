@@ -7,8 +7,6 @@ until it has heard of the readiness too, which from istiod takes at least 100 ms
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 
-from msgspec.structs import replace
-
 from peerd.model.gateway_config import GatewayEndpoint, GatewayEndpoints
 
 _WAIT_SECONDS = 1.0
@@ -36,7 +34,7 @@ class NewPods:
                 self._latest[name] = after
                 if before is not None and (ends := _waits(before, after, ends)):
                     self._waiting[name] = ends
-                    yield name, _without(after, ends)
+                    yield name, after.without(ends)
                     continue
             yield name, after
         if self._timer is not None:
@@ -59,14 +57,6 @@ def _waits(before: GatewayEndpoints, after: GatewayEndpoints, ends: dict[bytes, 
 
 def _members(endpoints: GatewayEndpoints) -> Iterator[GatewayEndpoint]:
     return (each for place in endpoints.places for each in place.endpoints)
-
-
-def _without(endpoints: GatewayEndpoints, waiting: dict[bytes, float]) -> GatewayEndpoints:
-    places = (
-        replace(place, endpoints=tuple(each for each in place.endpoints if each.address not in waiting))
-        for place in endpoints.places
-    )
-    return replace(endpoints, places=tuple(place for place in places if place.endpoints))
 
 
 def _now() -> float:

@@ -1,7 +1,10 @@
 """The configuration of an east-west gateway: listeners, endpoints and the names that callers may use."""
 
 import re
+from collections.abc import Container
 from enum import StrEnum
+
+from msgspec.structs import replace
 
 from peerd.model.address import Locality, Scope
 from peerd.model.audience import Audience
@@ -210,6 +213,13 @@ class GatewayEndpoints(Record, frozen=True):
     bridge: str = ""  # the name of the GatewayBridge that takes the calls instead of `places`
     of_waypoint: bool = False
     has_named_port: bool = False  # the Pods' ztunnels must look up a `targetPort` (gateway/new_pods.py)
+
+    def without(self, addresses: Container[bytes]) -> "GatewayEndpoints":
+        places = (
+            replace(place, endpoints=tuple(each for each in place.endpoints if each.address not in addresses))
+            for place in self.places
+        )
+        return replace(self, places=tuple(place for place in places if place.endpoints))
 
 
 class GatewayLocation(Record, frozen=True):

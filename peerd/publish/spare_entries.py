@@ -7,7 +7,7 @@ it selects the Pods again. Otherwise all its calls would leave the cluster.
 from collections.abc import Mapping
 from typing import Any
 
-from peerd.derive.names.generated_names import private_selector
+from peerd.derive.names.generated_names import listed_host, private_selector
 from peerd.model.generated import Generated, GeneratedServiceEntry, GeneratedWorkloadEntry
 from peerd.publish.generated_facts import Facts
 
@@ -27,7 +27,8 @@ class SpareEntries:
         self._old_selectors.pop(key, None)
         if not isinstance(wanted, GeneratedServiceEntry) or live is None:
             return
-        if wanted.selector != live.selector == private_selector(wanted.hosts[0]):
+        of_entries = map(private_selector, (wanted.hosts[0], listed_host(wanted.service)))
+        if wanted.selector != live.selector and live.selector in of_entries:
             self._old_selectors[key] = live.selector
 
     def must_wait(self, key: str) -> bool:

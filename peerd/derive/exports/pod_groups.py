@@ -6,6 +6,7 @@ for one. A Service costs nothing here unless it has such subsets, or a Pod with 
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -128,15 +129,23 @@ class LocalPodGroups:
         return grouped.by_uid if grouped else {}
 
     def add_to(
-        self, engine: Engine, endpoints: Collection[str, GatewayEndpoints]
+        self,
+        engine: Engine,
+        endpoints: Collection[str, GatewayEndpoints],
+        avoided: Collection[str, frozenset[bytes]],
     ) -> Collection[str, GatewayEndpoints]:
-        """Return a gateway's *endpoints*, each with its group. A waypoint's Pod is in no group."""
-        if not self._given.settings.mode.has_istiod:
-            return endpoints
-        return engine.derive(f"{endpoints.name} with groups", endpoints, self._with_groups)
+        """Return a gateway's *endpoints*, each with its group. A waypoint's Pod is in no group.
 
-    def _with_groups(self, ctx: Context, name: str, endpoints: GatewayEndpoints) -> GatewayEndpoints:
+        *avoided* has the addresses that a Service leaves out while it has others.
+        """
+        return engine.derive(f"{endpoints.name} with groups", endpoints, partial(self._with_groups, avoided))
+
+    def _with_groups(
+        self, avoided: Collection[str, frozenset[bytes]], ctx: Context, name: str, endpoints: GatewayEndpoints
+    ) -> GatewayEndpoints:
         service = name.removeprefix(CHOSEN_CLUSTERS).removeprefix(PAST_WAYPOINT).rpartition(":")[0]
+        if (addresses := ctx.get(avoided, service)) and (others := endpoints.without(addresses)).places:
+            endpoints = others
         if (grouped := ctx.get(self._table, service)) is None:
             return endpoints
         places = []

@@ -1,105 +1,125 @@
-"""Keeps the Pods that lack a Service's main port out of its global name, in mode addon.
+"""Decides which of a Service's Pods its global name has, in mode addon.
 
 istiod gives a ServiceEntry's Pods all its ports, also those whose named `targetPort` they lack. So the entry
-selects by further labels, which all Pods with the main port have.
+selects by further labels, which all Pods with the main port have. Of two ports with one named target, only
+the first can look it up in each Pod. Where no selector is right, the Pods are *listed* (listed_pods.py).
 """
 
 import re
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Sequence
 
 from peerd.derive import labels
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.pod_facts import PodFacts, PodShape
-from peerd.derive.local.services import SERVICE
+from peerd.derive.local.pod_facts import PodShape
+from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed, some_of
-from peerd.derive.workloads.endpoints import pod_ports
-from peerd.model.diagnostic import Diagnostic
-from peerd.model.problems.addon import AddonProblem
+from peerd.derive.workloads.endpoints import pod_ports, ports_in
+from peerd.model.address import Port, Workload, WorkloadStatus
 from peerd.model.record import Record
 
 # A release changes these labels. With them, its first new Pod could get all calls, or its new Pods none.
 _PASSING = re.compile(r"hash|version|revision|chart|generation|pod-name|pod-index")
-_State = tuple[PodShape, bool]  # equal Pods, and whether they are ready
 
 
 class PodSelector(Record, frozen=True):
-    """How the ServiceEntry selects the Pods of a Service, if some of them lack a port."""
+    """How the ServiceEntry finds the Pods of a Service, if they differ in their ports."""
 
     selector: labels.Labels
-    failing_ports: frozenset[int]  # a ready Pod serves them, but not each selected one
+    failing_ports: frozenset[int]  # a ready Pod serves them, but the selector leads them to others too
+    targets: tuple[Port, ...]  # those of most ready Pods, if the Pods differ in a number
+    needs_list: bool
 
 
 class PodSelectors:
-    """Keeps a `PodSelector` in `table` for each such Service, by `<namespace>/<name>`."""
+    """Keeps a `PodSelector` in `table` for each such Service, by `<namespace>/<name>`.
+
+    The Pods of each named port are indexed in advance, so that a Job's start reads no other Service's Pods.
+    """
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
-        self._kinds, self._scoped = given.kinds, given.global_services.scoped
-        self._is_addon, self._endpoints = given.settings.mode.has_istiod, given.endpoints
-        named = engine.filter("global names with a named target port", (self._scoped,), self._may_lack_ports)
-        uneven = engine.derive("global names with Pods that lack a port", named, self._if_pods_lack_ports)
-        pods = engine.while_any(uneven, given.inputs.pods)
-        states = engine.distinct("shapes of Pods, ready or not", (pods,), _shape_and_readiness)
-        self._namespaces = engine.distinct(
-            "namespaces with uneven Pods", (uneven,), lambda to: [to.info.object.namespace]
+        self._kinds, self._endpoints = given.kinds, given.endpoints
+        self._is_addon = given.settings.mode.has_istiod
+        scoped = (given.global_services.scoped,)
+        named = engine.filter("global names with a named target port", scoped, self._may_lack_ports)
+        self._named = engine.distinct("their ordinary names", (named,), lambda to: [to.info.key])
+        shapes = engine.while_any(named, given.kinds.shapes)
+        members = engine.derive_many("shapes behind named ports", shapes, self._by_service)
+        self._shapes = engine.index("shapes of Pods by service", members, lambda key, _shape: key[:1])
+        self._ready = engine.index(
+            "ready Pods behind named ports", given.workloads, _if_ready, wanted=self._named
         )
-        members = engine.derive_many("services of these shapes", states, self._by_service)
-        self._shapes = engine.index("shapes of Pods by service", members, lambda key, _state: key[:1])
+        uneven = engine.derive("global names whose Pods differ in ports", named, self._if_uneven)
         self.table = engine.derive("selectors of entries with uneven Pods", uneven, self._selector)
-        self.diagnostics = engine.derive_many("entries that select such Pods", self.table, self._check)
+
+    def to_list(self, ctx: Context, info: ServiceInfo) -> list[Workload]:
+        """Return the ready Pods with the main port, and the older Pods of their Deployments.
+
+        Without these, the first Pod of a release that adds a port could get all calls.
+        """
+        main, ready = self._kinds.ready.main_port(ctx, info.key), ctx.find(self._ready, info.key)
+        owners = {pod.workload_name for pod in ready if main in ports_in(pod, info.key)}
+        return [pod for pod in ready if pod.workload_name in owners and ports_in(pod, info.key)]
 
     def _may_lack_ports(self, scoped: ScopedService) -> bool:
         info, definition = scoped.info, scoped.definition
         if not (self._is_addon and definition and scoped.has_global_names) or is_narrow(definition.name):
             return False
-        return info.source == SERVICE and bool(info.selector) and any(name for _, name in info.port_names)
+        return info.source == SERVICE and bool(info.selector) and info.has_named_port
 
-    def _if_pods_lack_ports(self, ctx: Context, _key: str, scoped: ScopedService) -> ScopedService | None:
-        kinds, ports = ctx.find(self._kinds.kinds, scoped.info.key), len(scoped.info.service.ports)
-        return scoped if any(len(kind.entry.ports) < ports for kind in kinds) else None
+    def _by_service(
+        self, ctx: Context, _key: PodShape, shape: PodShape
+    ) -> dict[tuple[str, PodShape], PodShape]:
+        services = (entry.service for entry in ctx.ask(self._endpoints.pod, shape).services)
+        return {(service, shape): shape for service in services if ctx.get(self._named, service)}
 
-    def _by_service(self, ctx: Context, _key: _State, state: _State) -> dict[tuple[str, _State], _State]:
-        if ctx.get(self._namespaces, state[0].namespace) is None:
-            return {}
-        return {(entry.service, state): state for entry in ctx.ask(self._endpoints.pod, state[0]).services}
-
-    def _selector(self, ctx: Context, _key: str, scoped: ScopedService) -> PodSelector:
+    def _if_uneven(self, ctx: Context, _key: str, scoped: ScopedService) -> ServiceInfo | None:
         info = scoped.info
-        states = ctx.find(self._shapes, info.key)
-        first = self._kinds.ready.main_port(ctx, info.key)
+        kinds = [kind.entry.ports for kind in ctx.find(self._kinds.kinds, info.key)]
+        lacks_port = any(len(ports) < len(info.service.ports) for ports in kinds)
+        return info if lacks_port or _renumbered(kinds) & _with_shared_target(info) else None
+
+    def _selector(self, ctx: Context, _key: str, info: ServiceInfo) -> PodSelector:
+        main, kinds = self._kinds.ready.main_port(ctx, info.key), ctx.find(self._kinds.kinds, info.key)
         ports = {
             shape: frozenset(port.service_port for port in pod_ports(info, shape.port_numbers()).ports)
-            for shape, _ in states
+            for shape in ctx.find(self._shapes, info.key)
         }
-        selector = info.selector
-        main = {state for state in states if first in ports.get(state[0], ())}
-        if not any(kind.is_machine for kind in ctx.find(self._kinds.kinds, info.key)):
-            # A Pod that is not ready yet stays selected, unless that would let the others in.
-            for wanted in [shape for shape, _ in main], [shape for shape, is_ready in main if is_ready]:
-                others = [
-                    to
-                    for to in ports
-                    if first not in ports[to] and labels.contains(dict(to.labels), selector)
-                ]
-                selector = labels.freeze(dict(selector) | _only_of(wanted, others)) if wanted else selector
+        selector, wanted = info.selector, [shape for shape in ports if main in ports[shape]]
+        if wanted and not any(kind.is_machine for kind in kinds):
+            others = [shape for shape in ports if main not in ports[shape]]
+            selector = labels.freeze(dict(selector) | _only_of(wanted, others))
+        selected = {ports[shape] for shape in ports if labels.contains(dict(shape.labels), selector)}
         served = frozenset[int]().union(*self._kinds.ready.ports(ctx, info.key))
-        selected = (ports[shape] for shape in ports if labels.contains(dict(shape.labels), selector))
-        return PodSelector(selector, served - served.intersection(*selected))
-
-    def _check(self, ctx: Context, key: str, pods: PodSelector) -> dict[str, Diagnostic]:
-        scoped = ctx.get(self._scoped, key)
-        if not pods.failing_ports or scoped is None or scoped.definition is None:
-            return {}
-        ports = some_of(map(str, pods.failing_ports))
-        return keyed(
-            [AddonProblem.PodsLackPort(scoped.info.where, "spec.selector", scoped.definition.host, ports)]
+        renumbered = _renumbered(kind.entry.ports for kind in kinds)
+        misled = renumbered & _with_shared_target(info)
+        strangers = {each for each in selected if main not in each}
+        listed = self.to_list(ctx, info) if renumbered or strangers else []
+        needs_list = bool(listed and (misled or strangers - {ports_in(pod, info.key) for pod in listed}))
+        counts = Counter(
+            to.ports for pod in listed if renumbered for to in pod.services if to.service == info.key
         )
+        targets = max(sorted(counts), key=counts.__getitem__, default=())
+        return PodSelector(selector, (served - served.intersection(*selected)) | misled, targets, needs_list)
 
 
-def _shape_and_readiness(pod: PodFacts) -> list[_State]:
-    return [] if pod.terminating else [(pod.shape, pod.healthy)]
+def _if_ready(_uid: str, workload: Workload) -> list[str]:
+    return [entry.service for entry in workload.services] if workload.status is WorkloadStatus.HEALTHY else []
+
+
+def _renumbered(kinds: Iterable[Iterable[Port]]) -> frozenset[int]:
+    """Return the ports whose target has different numbers in these *kinds* of Pods."""
+    numbers = Counter(port.service_port for port in {port for ports in kinds for port in ports})
+    return frozenset(port for port, count in numbers.items() if count > 1)
+
+
+def _with_shared_target(info: ServiceInfo) -> frozenset[int]:
+    """Return the ports whose named `targetPort` another port has too."""
+    names = [name for _, name in info.port_names]
+    pairs = zip(info.service.ports, names, strict=True)
+    return frozenset(port.service_port for port, name in pairs if name and names.count(name) > 1)
 
 
 def _only_of(wanted: Sequence[PodShape], others: Sequence[PodShape]) -> dict[str, str]:

@@ -3,7 +3,8 @@
 One selector cannot take both: with the Pods' labels, the peers' WorkloadEntries would become endpoints of
 Services too. But for Envoys, istiod merges the endpoints of all ServiceEntries of one host. So a mixed name
 gets a second one. ztunnels see only the first, and need its detour. While the local Pods have entries for
-their weights, the first selects all entries instead, and there is no second.
+their weights, the first selects all entries instead, and there is no second. While they are listed
+(listed_pods.py), it selects their entries.
 """
 
 from msgspec.structs import replace
@@ -11,8 +12,8 @@ from msgspec.structs import replace
 from peerd.derive import labels
 from peerd.derive.global_entries.detours import GlobalDetours
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.generated_names import private_selector, second_entry_name
-from peerd.derive.routing.assignment import LoadAssignment
+from peerd.derive.names.generated_names import listed_host, private_selector, second_entry_name
+from peerd.derive.routing.assignment import LoadAssignment, LocalWeights
 from peerd.model import keys
 from peerd.model.generated import GeneratedServiceEntry, SecondServiceEntry
 
@@ -26,7 +27,9 @@ class RoutedEntries:
         entries: Collection[str, GeneratedServiceEntry],
         detours: GlobalDetours,
         assignments: Collection[str, LoadAssignment],
+        written: Collection[str, LocalWeights],
     ) -> None:
+        self._listed = engine.filter("Pods that entries replace", (written,), lambda to: to.replaces_pods)
         self._detours = detours
         self._mixed = engine.filter("assignments of mixed names", (assignments,), lambda to: to.name.is_mixed)
         self.table = engine.derive("entries with their detours", entries, self._first_entry)
@@ -54,6 +57,8 @@ class RoutedEntries:
                     replace(port, target=targets.get(port.number, port.target)) for port in entry.ports
                 )
                 entry = replace(entry, selector=private_selector(entry.hosts[0]), ports=ports)
+            elif ctx.get(self._listed, entry.service):
+                entry = replace(entry, selector=private_selector(listed_host(entry.service)))
         if not needs_detour or (detour := ctx.get(self._detours.by_name, entry.name_key)) is None:
             return entry
         bound = {keys.USE_WAYPOINT: detour.name, keys.INGRESS_USE_WAYPOINT: "false"}

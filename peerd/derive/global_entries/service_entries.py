@@ -123,7 +123,7 @@ class GlobalServiceEntries:
         self._hostnames = given.hostnames
         self._kinds = given.kinds.kinds
         self._keeps_own_ports = given.kinds.keeps_own_ports
-        self._pod_selectors = PodSelectors(engine, given)
+        self.pod_selectors = PodSelectors(engine, given)
         self._placement = placement
         self._weighted = weighted
         hosts = engine.derive(
@@ -134,16 +134,14 @@ class GlobalServiceEntries:
         )
         by_service = engine.index("generated hosts by service", hosts, lambda _key, host: (host.service,))
         groups = engine.derive(
-            "generated groups", by_service, self._entries_of_service, joined=(self._pod_selectors.table,)
+            "generated groups", by_service, self._entries_of_service, joined=(self.pod_selectors.table,)
         )
         self.table = engine.derive_many("generated service entries", groups, _keyed_by_object)
         self.targets: Collection[str, EntrySelector] = engine.derive_many(
             "generated targets", groups, lambda _ctx, _service, group: dict(group.targets)
         )
-        self.diagnostics: Collection[str, Diagnostic] = self._pod_selectors.diagnostics
         if given.settings.mode.has_istiod:
-            problems = engine.derive_many("generated diagnostics", groups, self._check_entries)
-            self.diagnostics = engine.union("problems of entries", problems, self.diagnostics)
+            self.diagnostics = engine.derive_many("generated diagnostics", groups, self._check_entries)
 
     def _entry_host(self, ctx: Context, _key: str, name: GlobalName) -> _EntryHost | None:
         """Classify a hostname as its service's main global name, its ordinary name or a further name.
@@ -250,7 +248,7 @@ class GlobalServiceEntries:
             self._that_fit(ctx, name, offered), local, partial(self._container_port, ctx)
         )
         selector, address_bytes = placement.selector, self._address_bytes(ctx, local)
-        if local and selector and (pods := ctx.same(self._pod_selectors.table)):
+        if local and selector and (pods := ctx.same(self.pod_selectors.table)):
             # Peers also call the Pods that the entry leaves out. ztunnel then needs the port's number.
             selector, target = pods.selector, partial(self._container_port, ctx, local)
             ports = tuple(msgspec.structs.replace(port, target=target(port.number)) for port in ports)
@@ -307,9 +305,11 @@ class GlobalServiceEntries:
     def _container_port(self, ctx: Context, local: ServiceInfo, number: int) -> int:
         """Return the container port that local Pods have for the service port *number*, or 0 without Pods.
 
-        This resolves a named `targetPort`. If the Pods differ, the lowest number wins.
+        This resolves a named `targetPort`. If the Pods differ, most ready Pods decide, or the lowest number.
         """
-        ports = (port for kind in ctx.find(self._kinds, local.key) for port in kind.entry.ports)
+        pods = ctx.same(self.pod_selectors.table)
+        usual = [port for port in pods.targets if port.service_port == number] if pods else []
+        ports = usual or [port for kind in ctx.find(self._kinds, local.key) for port in kind.entry.ports]
         return min((port.target_port for port in ports if port.service_port == number), default=0)
 
     def _address_bytes(self, ctx: Context, local: ServiceInfo | None) -> int:

@@ -84,6 +84,11 @@ def private_selector(host: str) -> tuple[tuple[str, str], ...]:
     return ((alias_label(host), label_value(host)),)
 
 
+def listed_host(service: str) -> str:
+    """Return a made-up host, whose `private_selector` finds the listed Pods of `<namespace>/<name>`."""
+    return f"pods.{service.replace('/', '.')}.invalid"
+
+
 def label_value(name: str) -> str:
     """Return the name of a generated object as a label value. A long name is cut, and its hash is added."""
     if len(name) <= _LONGEST_VALUE:

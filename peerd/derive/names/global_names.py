@@ -1,5 +1,6 @@
 """Merge the clusters' definitions of one global name (decisions D25, D26, D32)."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable
 from heapq import nsmallest
 from itertools import chain, filterfalse, groupby
@@ -20,7 +21,7 @@ from peerd.model.address import (
     Scope,
     Service,
 )
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import Allocation, FederatedPort, FederationScope
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.names import ConflictProblem
@@ -171,7 +172,7 @@ def conflicts_of(definitions: tuple[Definition, ...]) -> tuple[Diagnostic, ...]:
     if len(definitions) < 2:
         return ()
     oldest = _oldest(definitions)
-    return tuple(_conflicts(oldest, oldest, definitions))
+    return tuple(each for each in _conflicts(oldest, oldest, definitions) if each.severity is Level.ERROR)
 
 
 def _oldest(definitions: tuple[Definition, ...]) -> Definition:
@@ -209,7 +210,7 @@ def _conflicts(
         )
         if others:
             differing = ", ".join(f"{text} in cluster {definition.cluster}" for definition, text in others)
-            yield ConflictProblem.DefinitionsDiffer(
+            problem = ConflictProblem.DefinitionsDiffer(
                 f"{own.source}/{own.namespace}/{own.name}",
                 field,
                 own.host,
@@ -217,6 +218,11 @@ def _conflicts(
                 oldest.cluster,
                 differing,
             )
+            # KEP-1645 calls any difference between the ports of ServiceExports a conflict.
+            if value is not _PORTS or exported or not _ports_add_up(definitions):
+                yield problem
+            elif any(_numbers(each) - _numbers(own) for each in definitions):
+                yield problem.as_warning()
     other = own.ip_family and min(
         (each.cluster for each in filter(_FAMILY, definitions) if each.ip_family is not own.ip_family),
         default="",
@@ -225,6 +231,22 @@ def _conflicts(
         yield ConflictProblem.IPFamilyConflict(
             f"{own.source}/{own.namespace}/{own.name}", "spec.ipFamilies", own.host, other
         )
+
+
+def _numbers(definition: Definition) -> set[tuple[int, str]]:
+    return {(port.number, port.protocol) for port in definition.ports}
+
+
+def _ports_add_up(definitions: tuple[Definition, ...]) -> bool:
+    """Return whether some clusters only have fewer ports, as during a release or in a caller's copy.
+
+    Then no port is ignored, and each cluster has one that another has too.
+    """
+    clusters = Counter(chain.from_iterable(map(_numbers, definitions)))
+    merged = {port.number for port in all_ports(map(_PORTS, definitions))}
+    return all(number in merged for number, _ in clusters) and all(
+        any(clusters[port] > 1 for port in _numbers(each)) for each in definitions
+    )
 
 
 def _differing(

@@ -6,13 +6,12 @@ from msgspec.structs import replace
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.global_entries.mixing_problems import SAME_NETWORK
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import LOCAL_NODE, SERVICE, ServiceInfo
+from peerd.derive.local.services import LOCAL_NODE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.mirrors.node_ports import NodePortServices
 from peerd.derive.names.global_names import PREFER_REGION, GlobalName, global_load_balancing
@@ -147,19 +146,14 @@ class AddonLimits:
         return not self._routing.has_waypoint(ctx, name.key) and not all(to.is_direct for to in imports)
 
     def _of_global_name(self, ctx: Context, scoped: ScopedService, name: GlobalName) -> Iterator[Diagnostic]:
-        """Report the peers that a global name would call in standalone, although our Service does not ask.
+        """Report a global name that a peer's Service wants to spread, although ours does not ask for that.
 
         mixing_problems.py reports for a Service that asks.
         """
         if ctx.get(self._mixing, name.key) is not None:
             return
         place = scoped.info.where, DISTRIBUTION.field, name.host
-        if near := [to.origin.cluster for to in self._names.imports_of(ctx, name.key) if to.is_direct]:
-            fix = f"{how_to_share(scoped.diagnostics)}, and call its ordinary name"
-            if scoped.info.source != SERVICE:
-                fix = "share a Service instead, and call its ordinary name"
-            yield AddonProblem.GlobalNameStaysHere(*place, some_of(near), SAME_NETWORK.cause, fix)
-        elif name.distribution.lower() == "any" and scoped.info.service.load_balancing != LOCAL_NODE:
+        if name.distribution.lower() == "any" and scoped.info.service.load_balancing != LOCAL_NODE:
             cause, fix = "only a peer's Service has the traffic distribution Any", "set it here too"
             yield AddonProblem.GlobalNameStaysHere(*place, "other clusters", cause, fix)
 

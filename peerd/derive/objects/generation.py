@@ -5,6 +5,7 @@ from typing import Any
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.detours import GlobalDetours, served_names
 from peerd.derive.global_entries.istiod_weights import SteeringLimits, pods_of_global_names
+from peerd.derive.global_entries.listed_pods import ListedPods
 from peerd.derive.global_entries.lost_fields import lost_ports
 from peerd.derive.global_entries.mixing_problems import MixingProblems
 from peerd.derive.global_entries.peer_entries import PeerGatewayEndpoints
@@ -89,7 +90,14 @@ class Generation:
             called_by_envoys=called_by_envoys,
             service_entries=self._services.targets,
         )
-        weighted = WeightedPods(engine, given, demands.table)
+        selectors, label_subsets = self._services.pod_selectors, tables.exports.groups.subsets
+        listed = ListedPods(
+            engine, given, selectors, label_subsets, entries=self._services.targets, weighted=demands.table
+        )
+        weighted = WeightedPods(
+            engine, given, engine.union("demands for entries", demands.table, listed.demands)
+        )
+        self.avoided, lacking_ports = listed.follow(engine, weighted.table)
         sizes = MirrorSizes(engine, wanted.assignments(engine, weighted.table), called_by_envoys)
         assignments = sizes.assignments
         subsets = SubsetAssignments(engine, given, tables, assignments, same_network_pods)
@@ -123,7 +131,7 @@ class Generation:
         with_weights: tuple[Collection[str, Any], ...] = heavy, groups.heavy, weighted.hidden_entries
         needed = engine.union("ordinary names with weighted entries", *with_weights)
         local = OrdinaryNameEntries(engine, given, self._placement, needed, self._tables.routing.ports.table)
-        routed = RoutedEntries(engine, self._services.table, detours, assignments)
+        routed = RoutedEntries(engine, self._services.table, detours, assignments, weighted.table)
         entries = engine.union("all generated service entries", routed.table, local.table)
         self.tables += [
             entries,
@@ -137,7 +145,7 @@ class Generation:
         self.tables.append(remote.derive(engine, self._services.targets, endpoints))
         self.tables.append(remote.derive(engine, local.targets, mirrors.weighted_pods))
         limits = AddonLimits(engine, given, tables, assignments)
-        self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics]
+        self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics, lacking_ports]
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
         self.diagnostics += [
             spreading.diagnostics,

@@ -45,11 +45,11 @@ class PortWishes:
     @property
     def status_is_of_port_80(self):
         """The status has one share for all ports, so it cannot show calls that only some ports have."""
-        return all(80 in ports for ports in self._served.values()) and not self._calls_our_workers()
+        return all(80 in ports for ports in self._served.values())
 
     @property
     def may_move_port_80(self):
-        """Whether its calls may leave a peer that is no standby, or go to workers with a warning.
+        """Whether its calls may leave a peer that is no standby.
 
         A port for metrics may bring calls home. Another one that we do not serve may move them among peers.
         """
@@ -60,10 +60,8 @@ class PortWishes:
             ports != some for site, ports in having.items() if site.name not in self._named | {EAST.name}
         )
         has_workers_alone = any(80 not in ports for ports in self._served.values())
-        return (
-            (lacks and not (self._is_ordinary and self._has_waypoint))
-            or (has_workers_alone and not self._works(80))
-            or self._calls_our_workers()
+        return (lacks and not (self._is_ordinary and self._has_waypoint)) or (
+            has_workers_alone and not self._works(80)
         )
 
     def faults(self, callers):
@@ -93,18 +91,8 @@ class PortWishes:
                 failing.add(f"Pods of {site.name}")
         return failing
 
-    def _calls_our_workers(self):
-        """Whether no label tells our workers from the Pods that have port 80."""
-        web = self._draft.serving(EAST, "app", 80)
-        workers = [pod for pod in self._draft.selected(EAST, "app") if pod not in web]
-        return not self._is_ordinary and any(worker.labels == pod.labels for worker in workers for pod in web)
-
     def _is_excused(self, port, failing):
         """istiod cannot choose by port. The Service must then report a problem."""
-        if self._calls_our_workers() and "PodsLackPort" in self._problems:
-            failing = failing - {"Pods of east"}
-        if not failing:
-            return True
         routed = routed_of(self._mesh.east, f"{self._draft.name}/app")
         is_reported = f"{port}" in routed.message or {"DefinitionsDiffer", "PodsLackPort", "PortNotReady"} & {
             *self._problems

@@ -12,7 +12,7 @@ from tests.support.rigs.addon_scenarios import AddonScenario
 HERE = Path(__file__).parent
 GLOBAL, LOCAL = "reviews.shop.mesh.internal", "reviews.shop.svc.cluster.local"
 
-# By scenario: a part of each question with another answer, and the code that explains it.
+# By scenario: a part of each question with another answer, and the code or reason that explains it.
 EXPLAINED = {
     "conflict-equal-age": {":90": "DefinitionsDiffer"},
     "conflict-ports": {f"west calls {GLOBAL}:90": "DefinitionsDiffer"},
@@ -24,11 +24,11 @@ EXPLAINED = {
         "on east-2": "NodeLocalOnlyPreferred",
     },
     "endpoints-ports-of-some": {":80": "PortNotInAllPeers"},
-    "endpoints-ports-of-some-under-takeover": {":80": "DefinitionsDiffer"},
+    "endpoints-ports-of-some-under-takeover": {":80": "standby"},
     "gateway-address-from-peer": {GLOBAL: "NoGatewayIntoNetwork"},
     "names-of-one-cluster": {"east calls east.": "NameOnlyForPeers"},
     "names-of-pods": {"west calls db-1.west.": "UnreadyPodsSkipped"},
-    "network-flat-and-separate": {GLOBAL: "GlobalNameStaysHere", LOCAL: "NotGlobalToIstiod"},
+    "network-flat-and-separate": {GLOBAL: "farther", LOCAL: "NotGlobalToIstiod"},
     "network-flat-takeover": {LOCAL: "NotGlobalToIstiod"},
     "network-flat-waypoint": {GLOBAL: "NearWaypointElsewhere"},
     "routing-any": {GLOBAL: "GlobalNameStaysHere"},

@@ -24,11 +24,14 @@ class AddonScenario(Scenario):
                 self._apply(name, [config_map(mesh)])
 
     def ask(self, question):
-        """Return the answer, and the codes of the problems in the caller's cluster. The caller has a Node."""
+        """Return the answer, and the problems and reasons in the caller's cluster. The caller has a Node."""
         name, region, zone = QUESTION.fullmatch(question).group("cluster", "region", "zone")
         cluster = self.clusters[name]
         cluster.apply([node("caller", region, zone) if region else gone("Node", "", "caller")])
-        return self._answer_in(name, question), {problem.code for problem in cluster.diagnostics.values()}
+        codes = {problem.code for problem in cluster.diagnostics.values()}
+        return self._answer_in(name, question), codes | {
+            to.route.reason.value for to in cluster.routes.values()
+        }
 
     def _answer_in(self, name, question):
         """The caller has istiod's view. The gateways of other clusters have that of their peerd."""

@@ -12,6 +12,7 @@ from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import (
     Definition,
     adds_nothing,
+    conflicts_of,
     global_load_balancing,
     is_distribution,
     merge,
@@ -73,6 +74,29 @@ def test_only_our_own_service_reports_a_conflict(field, value, place):
     assert (problem.object, problem.field) == ("Service/shop/a", place)
     assert problem == Reported("DefinitionsDiffer", "a.shop.mesh.internal")
     assert merge((other, peer("north"))).diagnostics == ()
+
+
+WEB, ADMIN, METRICS = FederatedPort(80, "http"), FederatedPort(81, "admin"), FederatedPort(90, "metrics")
+
+
+@pytest.mark.parametrize("created", ["2020-01-01T00:00:00Z", "2030-01-01T00:00:00Z"])
+@pytest.mark.parametrize(
+    ("ours", "theirs", "severities"),
+    [
+        ((WEB, ADMIN), [(WEB,)], []),
+        ((WEB, ADMIN), [(WEB,), (ADMIN,)], []),
+        ((WEB,), [(WEB, ADMIN)], ["warning"]),
+        ((WEB, METRICS), [(WEB, ADMIN)], ["warning"]),
+        ((WEB,), [(ADMIN,)], ["error"]),
+        ((WEB, ADMIN), [(WEB, FederatedPort(82, "admin"))], ["error"]),
+    ],
+    ids=["a copy", "two copies", "we lack one", "two releases", "none in common", "one is ignored"],
+)
+def test_fewer_ports_are_an_error_only_if_calls_are_lost(ours, theirs, severities, created):
+    peers = (peer(f"c{at}", ports=ports, created=created) for at, ports in enumerate(theirs))
+    definitions = msgspec.structs.replace(OWN, ports=ours), *peers
+    assert [each.severity.value for each in merge(definitions).diagnostics] == severities
+    assert bool(conflicts_of(definitions)) == (severities == ["error"])
 
 
 def test_port_names_and_order_are_no_conflict():

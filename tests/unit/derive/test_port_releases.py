@@ -40,12 +40,12 @@ def test_an_exporter_does_not_take_the_global_name_although_its_port_comes_first
     assert selected(mesh_in(Addon, east, lambda to: app(to, 1)))["component"] == "old"
 
 
-def test_a_pod_that_is_not_ready_lets_no_worker_in_until_it_is():
+def test_a_pod_that_is_not_ready_lets_no_worker_in_nor_does_it_when_it_is():
     mesh = mesh_in(Addon, [*app("east", 1), *members("east", "worker", 2, {})], lambda to: app(to, 1))
     mesh.east.apply(members("east", "canary1", 1, OLD, ready=False))
-    assert selected(mesh)["component"] == "old"
+    assert "a worker" not in percent(mesh, HOST)
     mesh.east.apply(members("east", "canary1", 1, OLD))
-    assert "component" not in selected(mesh)
+    assert "a worker" not in percent(mesh, HOST)
 
 
 @both_modes

@@ -116,13 +116,11 @@ def test_istiods_global_name_leaves_out_our_workers_and_peers_still_reach_their_
     assert {port.number: port.target for port in mesh.east.generated[ENTRY].ports} == {80: 8080, 9090: 9090}
 
 
-@pytest.mark.provokes("PodsLackPort")
 @pytest.mark.parametrize("key", ["", "pod-template-hash", "app.kubernetes.io/version"])
-def test_workers_that_no_lasting_label_tells_apart_are_reported(key):
+def test_workers_that_no_lasting_label_tells_apart_get_no_call_either(key):
     new, old = ({key: value} if key else {} for value in ("new", "old"))
     mesh = mesh_in(Addon, [*chart("east", 0, 0), *web("east", labels=new), *workers("east", labels=old)])
-    assert mesh.east.generated[ENTRY].selector == (("app", "reviews"),)
-    assert mesh.east.codes(SERVICE) == ["PodsLackPort"]
+    assert (percent(mesh, HOST), mesh.east.codes(SERVICE)) == ({"east": 100}, [])
 
 
 def test_only_a_service_whose_ready_pods_differ_announces_their_ports():
