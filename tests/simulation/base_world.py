@@ -4,9 +4,10 @@ import asyncio
 from random import Random
 
 from peerd.peering.core.session import PeerState
-from tests.simulation.guarantees import LIVENESS, NO_ERRORS
+from tests.simulation.guarantees import LIVENESS, NO_ERRORS, STATUS
 from tests.simulation.history import History, Violation
 from tests.simulation.network import Fabric
+from tests.simulation.status_checks import GREEN_SECONDS, disagreements
 from tests.simulation.truth import Truth
 from tests.simulation.users import Users
 
@@ -48,10 +49,27 @@ class BaseWorld(Users):
             if self.loop.time() - began > seconds:
                 raise Violation(LIVENESS, f"after {seconds:.0f} quiet seconds: {'; '.join(differences)}")
             await self.pass_time(3.0)
+        await self._compare_statuses()
         now = self.loop.time()
         self.truth.look(now)
         self._quiet(now)
         self.note("world", f"quiet: all views equal after {now - began:.0f} s")
+
+    async def _compare_statuses(self):
+        """A status may follow the proxies by some seconds."""
+        end = self.loop.time() + GREEN_SECONDS
+        while texts := [
+            text
+            for replica in self.replicas.values()
+            for text in disagreements(replica, self._has_pods(replica.cluster))
+        ]:
+            if self.loop.time() >= end:
+                raise Violation(STATUS, "; ".join(texts))
+            await self.pass_time(3.0)
+
+    def _has_pods(self, _cluster):
+        """Return the keys of those names for which the oracle knows whether a Pod gets their calls."""
+        return {}
 
     def background(self, coroutine):
         """Run *coroutine* in the background. If it raises an exception, the whole run fails."""

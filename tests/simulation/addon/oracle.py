@@ -113,6 +113,11 @@ def wrong_calls(world, istiod):
                 yield f"{istiod.name}: {caller} call {host} at {_percent(found)}, not {_percent(right)}"
 
 
+def has_pods(world, cluster):
+    """Return for the key of each name whether a Pod gets its calls."""
+    return {f"shop/{host}": bool(+weights) for host, _, weights in _expected(world, cluster)}
+
+
 def _expected(world, cluster):
     """Yield each host name, its Service, and the weight of each cluster."""
     truth, here = world.truth, cluster.name

@@ -17,7 +17,7 @@ from peerd.model.mirror import PortOverride
 from tests.simulation.addon.checks import IstiodChecks
 from tests.simulation.addon.cluster import AddonCluster
 from tests.simulation.addon.istiod import SimIstiod
-from tests.simulation.addon.oracle import CALLED_BY_ENVOYS, stale_mirrors, wrong_calls
+from tests.simulation.addon.oracle import CALLED_BY_ENVOYS, has_pods, stale_mirrors, wrong_calls
 from tests.simulation.base_world import BaseWorld
 from tests.simulation.cluster import SimCluster
 from tests.simulation.replica import load_ca
@@ -164,6 +164,9 @@ class AddonWorld(BaseWorld):
 
     def _wrong_calls(self, istiod):
         return wrong_calls(self, istiod)
+
+    def _has_pods(self, cluster):
+        return has_pods(self, cluster) if cluster in self.addons else {}
 
     def _quiet(self, now):
         self.validators.quiet(now)

@@ -147,5 +147,8 @@ class RolloutWorld(AddonWorld):
                 self.validators.check_local_pods(self.loop.time())
             self.east.collect_garbage()
 
+    def _has_pods(self, _cluster):
+        return {}
+
     def _wrong_calls(self, istiod):
         return wrong_shares(self, istiod)
