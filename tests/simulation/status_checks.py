@@ -5,6 +5,7 @@ import re
 import msgspec
 
 from peerd.app.snapshot import take_snapshot
+from peerd.derive.routing_reports.call_status import fails_at_backend
 from peerd.explain.facts import Call
 from peerd.explain.served import collect
 from peerd.explain.trace import explain
@@ -64,8 +65,13 @@ def disagreements(replica, has_pods=()):
             yield f"{replica.name} says of {key}: {said}"
         elif has_pods.get(key) is fails:
             yield f"{replica.name} says of {key}, which has {'some' if fails else 'no'} Pods: {said}"
-        elif fails and not explain_fails(replica.peerd, key):
+        elif fails and not _fails_by_route(replica.peerd, key) and not explain_fails(replica.peerd, key):
             yield f"{replica.name} says that calls to {key} fail, but explain does not"
+
+
+def _fails_by_route(peerd, key):
+    """Such a route may be that of an ingress gateway, which the explained call of a Pod does not take."""
+    return fails_at_backend(peerd.world.served_names._status[key])
 
 
 def of_condition(routed):
