@@ -24,6 +24,7 @@ from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.derive.problems import some_of
 from peerd.limits import COMPARED_RULES, hit
 from peerd.model.authorization import PolicyScope
+from peerd.model.dangers import Danger
 from peerd.model.differences import ANY_ALLOW, EXCUSES, NO_RULES, Aspect, PodRules, PolicyDigests
 from peerd.model.federation import FederatedService
 from peerd.model.keys import MAY_DIFFER
@@ -55,17 +56,18 @@ class _OwnRules(Record, frozen=True):
     rules: PodRules
     policies: tuple[_Policy, ...]
     network_policies: tuple[str, ...]  # those that keep it local
+    by_address: tuple[str, ...]  # the AuthorizationPolicies that admit some ambient callers by `ipBlocks`
 
 
 class Mismatch(NamedTuple):
-    """Either a peer lacks rules of our `policies`, or it has rules that we lack."""
+    """A peer lacks rules of our `policies`, and is closed. Or else it has a `danger`, and stands by."""
 
-    where: str  # our service
-    policies: str
+    where: str = ""  # our service
+    policies: str = ""
+    danger: Danger | None = None
 
-    @property
-    def is_stricter(self) -> bool:
-        return not self.policies
+
+NO_MISMATCH = Mismatch()
 
 
 class PodPolicies:
@@ -89,17 +91,17 @@ class PodPolicies:
         own = ctx.ask(self._own, service) if self._closed.has_policies(ctx) else ()
         return own[0].rules if own else NO_RULES
 
-    def mismatch(self, ctx: Context, to: Import, key: str) -> Mismatch | None:
+    def mismatch(self, ctx: Context, to: Import, key: str) -> Mismatch:
         """Return how a peer's Pods would judge the calls to the hostname *key* otherwise than ours.
 
         The name of one cluster or Pod never led to our Pods, and another segment's means another service.
         """
         service, told = to.service, to.service.policies
         if told is None or Aspect.AUTHORIZATION in told.may_differ:
-            return None
+            return NO_MISMATCH
         theirs = _rules_of(service, told)
         if theirs is None or not (theirs.used or self._closed.has_policies(ctx)):
-            return None
+            return NO_MISMATCH
         for own in () if is_narrow(service.name) else ctx.ask(self._own, service.resource_name):
             if not own.has_pods or not (key == own.key or (own.is_shared and to.origin.same_names)):
                 continue
@@ -107,14 +109,14 @@ class PodPolicies:
             names = [f"AuthorizationPolicy {some_of(missing)}"] if missing else []
             if own.network_policies and told.pods and not theirs.is_isolated:
                 names.append(f"NetworkPolicy {some_of(own.network_policies)}")
-            if (names or own.rules.lacks(theirs)) and not self._is_meant(ctx, own.key):
-                return Mismatch(own.where, " and ".join(names))
-        return None
+            danger = None if names else _danger(own, to, theirs)
+            if (names or danger) and not self._is_meant(ctx, own.key):
+                return Mismatch(own.where, " and ".join(names), danger)
+        return NO_MISMATCH
 
     def are_missing(self, ctx: Context, to: Import, key: str) -> bool:
         """Return whether a call to the hostname *key* could skip one of our policies in a peer."""
-        mismatch = self.mismatch(ctx, to, key)
-        return mismatch is not None and not mismatch.is_stricter
+        return bool(self.mismatch(ctx, to, key).policies)
 
     def _is_meant(self, ctx: Context, key: str) -> bool:
         given = self._given
@@ -176,6 +178,7 @@ class PodPolicies:
             shared(rules),
             tuple({each.name: each for policies in pods for each in policies}.values()),
             tuple(sorted({str(policy.key) for policy in walls})),
+            tuple(self._closed.admitting_by_address(ctx, info)),
         )
         return (own,)
 
@@ -223,6 +226,19 @@ def _rules_of(service: FederatedService, told: PolicyDigests) -> PodRules | None
     if told.pods is not None:
         return told.pods
     return None if told.has_authorization or service.protection.waypoint_digest else NO_RULES
+
+
+def _danger(own: _OwnRules, to: Import, theirs: PodRules) -> Danger | None:
+    """Return why a peer's Pods may refuse a call that ours admit."""
+    meant = f", or the Service has {MAY_DIFFER}=authorization"
+    if stricter := own.rules.lacks(theirs):
+        what = "a DENY rule" if stricter - {ANY_ALLOW, _NOBODY} else "an ALLOW policy"
+        cause = "its Pods admit nobody" if _NOBODY in stricter else f"its Pods have {what} that ours lack"
+        return Danger(cause, f"both clusters have the same AuthorizationPolicies{meant}")
+    if own.by_address and not to.is_direct:
+        cause = f"its gateway hides the addresses that AuthorizationPolicy {some_of(own.by_address)} admits"
+        return Danger(cause, f"that policy names these callers by principals or namespaces{meant}")
+    return None
 
 
 def _missing(own: _OwnRules, service: FederatedService, theirs: PodRules) -> list[str]:

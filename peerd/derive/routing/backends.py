@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from functools import lru_cache
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.differences.pod_rules import PodPolicies
+from peerd.derive.differences.pod_rules import Mismatch, PodPolicies
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -126,7 +126,10 @@ class Backends:
             # Sidecars with HBONE arrive too. They are not announced, because other networks cannot call them.
             pods = min(arrived, announced) if to.service.port_sets else arrived
         backend = by_health(to, pods, is_blocked=is_blocked)
-        verdict, reason = self._verdict(ctx, to, key, sidecars=sidecars)
+        mismatch = self._pod_policies.mismatch(ctx, to, without_stand_in(key))
+        verdict, reason = self._verdict(ctx, to, key, mismatch, sidecars=sidecars)
+        if mismatch.danger:
+            backend = shared(backend._replace(dangers=(mismatch.danger,)))
         if not (pods or announced):
             reason = Reason.NO_ENDPOINTS
         if reason or verdict:
@@ -141,20 +144,18 @@ class Backends:
         return has_rivals and ctx.get(self._names.accepted.blind, ONLY) is not None
 
     def _verdict(
-        self, ctx: Context, to: Import, key: str, *, sidecars: bool
+        self, ctx: Context, to: Import, key: str, mismatch: Mismatch, *, sidecars: bool
     ) -> tuple[Verdict, Reason | None]:
         """Return whether closed names, trust and policies let us call a peer, and why it is closed."""
         if reason := self._why_closed(ctx, to, key, sidecars=sidecars):
             return Verdict.CLOSED, reason
-        mismatch = self._pod_policies.mismatch(ctx, to, without_stand_in(key))
-        if mismatch and not mismatch.is_stricter:
+        if mismatch.policies:
             return Verdict.CLOSED, Reason.LACKS_POLICY
-        usual = Verdict.STANDBY if mismatch else Verdict.OPEN
         if self._waypoints is None:
-            return usual, None
+            return Verdict.OPEN, None
         info = ctx.get(self._merged, key)
         stands_by = info is not None and self._waypoints.standby_cause(ctx, info, to, key.partition("/")[2])
-        return Verdict.STRICT_STANDBY if stands_by else usual, None
+        return Verdict.STRICT_STANDBY if stands_by else Verdict.OPEN, None
 
     def _why_closed(self, ctx: Context, to: Import, key: str, *, sidecars: bool) -> Reason | None:
         if to.is_closed(key):

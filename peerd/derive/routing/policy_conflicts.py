@@ -42,12 +42,8 @@ class PolicyConflicts:
         routes: Collection[tuple[str, str], _Routes],
     ) -> None:
         self._names, self._grants, self._pod_policies = names, grants, pod_policies
-        idle = engine.filter(
-            "imports that policies may keep idle", (routes,), lambda to: any(_idle_names(to))
-        )
-        mismatches = engine.derive(
-            "peers with other policies on Pods", idle, self._mismatch, joined=(names.offers,)
-        )
+        closed = engine.filter("imports that lack a policy", (routes,), lambda to: any(_closed_names(to)))
+        mismatches = engine.derive("policies that they lack", closed, self._mismatch, joined=(names.offers,))
         by_service = engine.index("these peers by service", mismatches, lambda key, _mismatch: key[1:])
         self.diagnostics = engine.union(
             "problems of policies for peers",
@@ -57,10 +53,10 @@ class PolicyConflicts:
         )
 
     def _mismatch(self, ctx: Context, _key: tuple[str, str], routes: _Routes) -> tuple[str, Mismatch] | None:
-        """Return a peer that gets no calls, if the policies on its Pods differ from ours."""
+        """Return a peer that gets no calls, because its Pods lack a policy of ours."""
         to = ctx.same(self._names.offers)
-        for key in _idle_names(routes):
-            if to is not None and (mismatch := self._pod_policies.mismatch(ctx, to, key)):
+        for key in _closed_names(routes):
+            if to is not None and (mismatch := self._pod_policies.mismatch(ctx, to, key)).policies:
                 return to.origin.cluster, mismatch
         return None
 
@@ -149,18 +145,14 @@ class PolicyConflicts:
             yield WaypointProblem.PeerChangesRequests(own.info.where, ATTACHED_FIELD, *_describe(hidden))
 
 
-def _idle_names(routes: _Routes) -> Iterator[str]:
-    return (key for key, to in routes.items() if to.route.reason in {Reason.LACKS_POLICY, Reason.STANDBY})
+def _closed_names(routes: _Routes) -> Iterator[str]:
+    return (key for key, to in routes.items() if to.route.reason is Reason.LACKS_POLICY)
 
 
 def _of_pods(_ctx: Context, _service: str, peers: tuple[tuple[str, Mismatch], ...]) -> dict[str, Diagnostic]:
-    """Return one problem for the peers that lack a policy of a service's Pods, and one for stricter peers."""
-    at, problems = (peers[0][1].where, "spec.selector"), []
-    if lacking := {cluster: to.policies for cluster, to in peers if not to.is_stricter}:
-        problems.append(DifferenceProblem.PeerLacksPolicy(*at, some_of(lacking), lacking[min(lacking)]))
-    if stricter := {cluster for cluster, to in peers if to.is_stricter}:
-        problems.append(DifferenceProblem.PeerHasStricterPolicy(*at, some_of(stricter)))
-    return keyed(problems)
+    first = min(peers)[1]
+    about = some_of(cluster for cluster, _ in peers), first.policies
+    return keyed([DifferenceProblem.PeerLacksPolicy(first.where, "spec.selector", *about)])
 
 
 def _describe(hidden: dict[str, int]) -> tuple[str, str]:

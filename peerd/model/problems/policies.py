@@ -17,11 +17,6 @@ class DifferenceProblem(Area):
         " {policies}",
         "apply the same there" + OR_MAY_DIFFER,
     )
-    PeerHasStricterPolicy = Warn[str](
-        "no call goes to {clusters} while a Pod is ready here, because the Pods there have a DENY rule that"
-        " ours lack, or an ALLOW policy where ours have none",
-        "apply the same AuthorizationPolicies here" + OR_MAY_DIFFER,
-    )
 
 
 class PolicyProblem(Area):

@@ -78,6 +78,10 @@ class Pair:
         assert ordinary == added
         return ordinary and "west" in percent(self.mesh, attached.ORDINARY)
 
+    def routed(self):
+        conditions = service_conditions("east", list(self.east.federation.values()), [])
+        return next(each for each in conditions if each.type == ROUTED)
+
     def verdict(self):
         """Fail our Pods at the end, to tell a standby from a closed peer."""
         if self.calls_west():
@@ -133,6 +137,11 @@ CASES = {
     "an ALLOW that admits nobody there": ([allow(of("shop"))], [allow()], STANDS_BY),
     "an ALLOW that admits nobody here": ([allow()], [allow(of("shop"))], CLOSED),
     "a default beside an ALLOW": ([allow(of("shop"))], [allow(name="nothing"), allow(of("shop"))], OPEN),
+    "an ALLOW for the address of a Pod": (
+        *[[allow(of("shop"), of("10.4.101.1", field="ipBlocks"))]] * 2,
+        STANDS_BY,
+    ),
+    "an ALLOW for other addresses": (*[[allow(of("shop"), of("192.0.2.0/24", field="ipBlocks"))]] * 2, OPEN),
     "a further ALLOW rule": ([allow(of("shop"))], [allow(of("shop"), of("billing"))], OPEN),
     "a further ALLOW rule here": ([allow(of("shop", "billing"))], [allow(of("shop"))], OPEN),
     "lists, rules and policies": (
@@ -167,21 +176,22 @@ def test_a_difference_has_its_verdict(mode, east, west, verdict):
 
 @in_both_modes
 @pytest.mark.parametrize("flat", [False, True])
-@pytest.mark.provokes("PeerLacksPolicy", "PeerHasStricterPolicy")
+@pytest.mark.provokes("PeerLacksPolicy")
 def test_the_status_names_the_policy_and_calls_return_when_both_have_it(mode, flat):
     pair = Pair(mode, [deny(), allow(of("shop"))], [allow(of("shop"))], flat=flat)
     assert pair.east.problems(SERVICE) == [
         Reported("PeerLacksPolicy", "west", "by AuthorizationPolicy shop/deny;")
     ]
-    conditions = service_conditions("east", list(pair.east.federation.values()), [])
-    routed = next(each for each in conditions if each.type == ROUTED)
+    routed = pair.routed()
     assert (routed.reason, pair.calls_west()) == ("Moved", False)
     assert Reason.LACKS_POLICY.text in routed.message
     pair.west.apply([deny()])
     pair.sync()
     assert (pair.calls_west(), pair.east.problems(SERVICE)) == (True, [])
     pair.east.apply([gone("AuthorizationPolicy", "shop", "deny")])
-    assert pair.east.problems(SERVICE) == [Reported("PeerHasStricterPolicy", "west")]
+    assert "its Pods have a DENY rule that ours lack" in pair.routed().message
+    pair.east.apply([pair.service(**notes(weights="east=1,west=1"))])
+    assert (pair.calls_west(), pair.routed().reason) == (True, "CallsFail")
 
 
 @in_both_modes
