@@ -30,11 +30,13 @@ def gateway_entries(
     """Return the WorkloadEntries that send ztunnels through the gateway of a peer on our own network.
 
     Only a Service with a waypoint in that peer needs them. There is one for each service account, because
-    istiod learns from them which identities to accept.
+    istiod learns from them which identities to accept. A bridge's account is of another namespace, so only
+    the mirror of identities has it.
     """
     peer, target, entries = mirrored.peer, mirrored.target, {}
     is_needed = peer.has_room and target.needs_entries(peer.facts.imported)
-    for number, identity in enumerate(peer.identities if is_needed else ()):
+    identities = [each for each in peer.identities if each not in peer.facts.imported.service.bridge]
+    for number, identity in enumerate(identities if is_needed else ()):
         uid = f"autogenvia.{peer.cluster}.{target.name}.{mirrored_name('account', identity)}"
         name = workload_entry_name(uid, peer.cluster, target.namespace, target.name)
         entries[f"WorkloadEntry/{target.namespace}/{name}"] = GeneratedWorkloadEntry(
@@ -44,7 +46,7 @@ def gateway_entries(
             gateway=peer.link,
             network=private_network(peer.cluster),
             labels=((keys.USE_WAYPOINT, "none"), *entry_selector(mirrored)),
-            weight=1 if number else 1 + max(0, peer.weight - len(peer.identities)),
+            weight=1 if number else 1 + max(peer.weight, peer.min_pods) - len(identities),
             service_account=parse_spiffe_id(identity).service_account,
         )
     return entries

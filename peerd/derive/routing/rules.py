@@ -167,7 +167,9 @@ def can_mirror(name: NameFacts, to: Import) -> bool:
     if target is None:
         return False
     if target.needs_entries(to):  # an entry can name only an account of its own namespace
-        namespaces = {parse_spiffe_id(identity).namespace for identity in to.service.identities}
+        namespaces = {
+            parse_spiffe_id(each).namespace for each in {*to.service.identities} - {*to.service.bridge}
+        }
         return name.selects_entries and namespaces <= {target.namespace}
     return not target.is_detour if to.is_direct else not target.is_headless
 

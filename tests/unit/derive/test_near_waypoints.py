@@ -4,13 +4,15 @@ import pytest
 
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import Istiod, IstiodFlags
+from peerd.model.keys import BRIDGE
 from peerd.model.routing import Effect, Reason
 from tests.support.builders.attached import HOST, HTTP, ORDINARY
-from tests.support.builders.kube_objects import service
+from tests.support.builders.kube_objects import namespace, service
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, Ztunnel
-from tests.support.rigs.addon import for_envoys, for_ztunnels, mirrors
-from tests.support.rigs.clusters import gone, pod, remote_gateway
+from tests.support.rigs.addon import IN_MESH, for_envoys, for_ztunnels, mirrors
+from tests.support.rigs.clusters import gone, pod, put, remote_gateway
 from tests.support.rigs.two_waypoints import (
+    BOUND,
     DEAD_WAYPOINT,
     DENY,
     GLOBAL,
@@ -24,6 +26,7 @@ from tests.support.rigs.two_waypoints import (
     settle,
     write,
 )
+from tests.unit.derive.sidecars import GATEWAY
 
 UNBOUND = service("reviews", GLOBAL, ports=[HTTP])
 
@@ -58,6 +61,21 @@ def test_no_request_goes_past_a_policy_that_only_the_peer_has():
 def test_without_a_waypoint_here_ztunnels_and_ingress_gateways_call_the_gateway(host):
     east, _ = flat([UNBOUND, UNREADY], [DENY])
     assert (ways_of_ztunnels(east, host), ports_of_envoys(east, host)) == ({(DOUBLE_HBONE, True)}, {"15008"})
+
+
+@pytest.mark.parametrize(("host", "ours"), [(ORDINARY, True), (HOST, True), (HOST, False)])
+def test_a_bridge_for_sidecars_takes_no_waypoint_from_ztunnels(host, ours):
+    """The peer then also announces its gateway's identity, which no entry of this namespace can name."""
+    east, west = flat([UNBOUND, UNREADY], [])
+    east.apply(
+        [put("Namespace", namespace("shop", IN_MESH)), *[gone("Service", "shop", "reviews")] * (not ours)]
+    )
+    west.apply([GATEWAY])
+    write(west, service("reviews", GLOBAL | BOUND, ports=[HTTP], annotations={BRIDGE.name: "web/front"}))
+    settle(east, west)
+    assert west.exports["shop/reviews"].bridge
+    assert ways_of_ztunnels(east, host) == {(DOUBLE_HBONE, True)}
+    assert "NearWaypointElsewhere" not in {problem.code for problem in east.diagnostics.values()}
 
 
 def test_ztunnels_leave_the_peer_without_a_write():
