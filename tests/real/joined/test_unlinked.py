@@ -22,7 +22,7 @@ def test_only_the_unlinked_cluster_loses_calls(apart, tmp_path):
     east, west, north = team.clusters
     old.mkdir()
     team.operator.unpack(LAST, old)
-    team.run(f"peerd join {ALL} --image {LAST_IMAGE} --set-istiod-flags --values small.yaml --yes", old)
+    team.run(f"peerd join {ALL} --image {LAST_IMAGE} --set-istiod-flags --values small.yaml <<< y", old)
     team.run("peerd multicluster unlink --from west --to north --yes", old)
     before = unlinked.entrances(team.clusters)
 
