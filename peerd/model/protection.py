@@ -11,8 +11,8 @@ from peerd.model.pod_groups import SubsetWays
 from peerd.model.record import Record
 from peerd.model.route_outline import RouteOutline
 
-CLOSING_RULES = 3
-"""Raise this when a release closes more Services. Its commands then list them before an upgrade."""
+CLOSING_RULES = 4
+"""Raise this when a release closes more Services, or keeps more calls at home. Its commands list them."""
 
 
 class RequestPart(IntFlag):

@@ -114,6 +114,7 @@ class ClusterRow(Part, frozen=True):
     healthy: int | None
     share: int = 100
     reason: str = Reason.SERVING
+    rules: tuple[str, ...] = ()
 
 
 class NameRow(Part, frozen=True):

@@ -1,20 +1,21 @@
-"""Finds the Services that this release would close in clusters that still run an older peerd.
+"""Finds the Services that this release would close, or whose calls it would keep at home.
 
-It reads the clusters' objects, and runs this release's derivation on them. Nothing is written.
-A release that closes more adds its problem to `CLOSED_TO_PEERS`, and raises `CLOSING_RULES`.
+It runs this release's derivation on the clusters' objects, and compares the result with what their older
+peerds say. Nothing is written. A release with a further verdict raises `CLOSING_RULES`. If that verdict is no
+`Danger`, it also adds its problem to `_VERDICTS`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import permutations
 
 from msgspec.structs import replace
 
-from peerd.derive.world import World
 from peerd.kube.base import NOT_FOUND, ApiError, ApiUnreachableError
 from peerd.kube.resources import DEPLOYMENT, resource_of
 from peerd.model import keys
-from peerd.model.changes import Change, ImportChange, ObjectChange, PeerChange
+from peerd.model.address import Workload
+from peerd.model.changes import Change, ImportChange, ImportedWorkloadChange, ObjectChange, PeerChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, Freshness, PeerInfo, PeerView
 from peerd.model.kube import kinds
@@ -23,26 +24,41 @@ from peerd.model.kube.gateway import REMOTE_CLASS, Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.problems.checks import CheckProblem
-from peerd.model.problems.waypoints import CLOSED_TO_PEERS
+from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.policies import DifferenceProblem, PolicyProblem
+from peerd.model.problems.waypoints import CLOSED_TO_PEERS, WaypointProblem
 from peerd.model.protection import CLOSING_RULES
+from peerd.model.routing import ClusterRoute, Reason
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError
+from peerd.operate.control_plane import PageError, running_replicas
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.running_istio import argument
 from peerd.operate.overview import Overview, read_overview
-from peerd.operate.trees import Tree, conditions
+from peerd.operate.pages import DIAGNOSTICS, NameRow, read_names
+from peerd.operate.trees import Tree
 from peerd.sources.decode import DecodeError, decode_checked, decode_tree
 from peerd.sources.faulty_policies import POLICIES
 
-_CLOSING = frozenset(problem.code for problem in CLOSED_TO_PEERS)
-_UNREADABLE = ApiError, ApiUnreachableError, PageError
+_VERDICTS = frozenset(
+    problem.code
+    for problem in (
+        *CLOSED_TO_PEERS,
+        DifferenceProblem.PeerLacksPolicy,
+        PolicyProblem.PolicyMadeStricter,
+        ReachProblem.NetworkPolicyDropsPeers,
+        WaypointProblem.RouteSkipsPeerPolicy,
+        WaypointProblem.WaypointNotPassed,
+    )
+)
+_AT_HOME = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT})
+_UNREADABLE = ApiError, ApiUnreachableError, NotDoneError, PageError
 
 
 async def upgrade_closures(clusters: Sequence[Cluster]) -> list[tuple[str, Diagnostic]]:
     """Return each context with a warning: what an upgrade closes there, or why that is not known."""
     overviews = {}
     for cluster in clusters:
-        with suppress(NotDoneError, *_UNREADABLE):  # no peerd answers there, which the commands report
+        with suppress(*_UNREADABLE):  # no peerd answers there, which the commands report
             overviews[cluster] = await read_overview(cluster)
     older = [cluster for cluster, page in overviews.items() if page.closing_rules < CLOSING_RULES]
     if not older:
@@ -64,12 +80,27 @@ async def upgrade_closures(clusters: Sequence[Cluster]) -> list[tuple[str, Diagn
 
 
 class _UpgradedCluster:
-    """The derivation of one cluster. *statuses* has the conditions that each object shows today, by type."""
+    """The derivation of one cluster. *problems* and *names* are what its running peerd says today."""
 
     def __init__(
-        self, settings: Settings, objects: list[ObjectChange], statuses: dict[str, dict[str, Tree]]
+        self,
+        settings: Settings,
+        objects: list[ObjectChange],
+        problems: list[Diagnostic],
+        names: list[NameRow],
     ) -> None:
-        self._world, self._statuses = World(settings), statuses
+        from peerd.derive.world import World  # noqa: PLC0415 (only an upgrade needs all of derivation)
+
+        self._world = World(settings)
+        self._shown = {(each.object, each.code) for each in problems}
+        self._called = {
+            (f"{name.namespace}/{name.host}", to.gateway): f"Service/{name.namespace}/{name.name}"
+            for name in names
+            for to in name.clusters
+            if _AT_HOME.isdisjoint((to.reason, *to.rules))
+        }
+        self._routes: dict[tuple[str, str], ClusterRoute | None] = {}
+        self.endpoints: dict[str, Workload | None] = {}
         self._problems: dict[str, Diagnostic | None] = {}
         self.exports: dict[str, FederatedService | None] = {}
         self.info: PeerInfo | None = None
@@ -83,27 +114,32 @@ class _UpgradedCluster:
 
     def learn(self, peer: "_UpgradedCluster") -> None:
         """Import what *peer* exports to us, if we link to it."""
-        link = None if peer.info is None else self.links.get(peer.info.cluster)
-        if link is not None:
+        if self.info and peer.info and (link := self.links.get(peer.info.cluster)):
             imports = (
                 ImportChange(link, name, replace(export, audience=None))
                 for name, export in peer.exports.items()
                 if export and (export.audience is None or self._name in export.audience.names)
             )
-            self._apply([PeerChange(link, PeerView(link, peer.info, Freshness.FRESH)), *imports])
+            direct = peer.endpoints.items() if peer.info.network == self.info.network else ()
+            endpoints = (ImportedWorkloadChange(link, uid, workload) for uid, workload in direct)
+            self._apply([PeerChange(link, PeerView(link, peer.info, Freshness.FRESH)), *imports, *endpoints])
 
     def closures(self) -> list[Diagnostic]:
-        """Return the problems that stop calls, and that their objects do not show yet."""
-        problems = {each for each in self._problems.values() if each and each.code in _CLOSING}
+        """Return a warning for each verdict that the running peerd does not give yet."""
         return [
-            CheckProblem.UpgradeCloses(each.object, each.field, each.object, each.message, each.fix)
-            for each in sorted(problems)
-            if not self._is_shown(each)
+            CheckProblem.UpgradeCloses(where, field, where, what, fix)
+            for where, field, what, fix in sorted(set(self._new_verdicts()))
         ]
 
-    def _is_shown(self, problem: Diagnostic) -> bool:
-        written = self._statuses.get(problem.object, {}).values()
-        return any(f" {problem.code}]" in each.get("message", "") for each in written)
+    def _new_verdicts(self) -> Iterator[tuple[str, str, str, str]]:
+        for each in filter(None, self._problems.values()):
+            if each.code in _VERDICTS and (each.object, each.code) not in self._shown:
+                yield each.object, each.field, each.message, each.fix
+        for key, to in self._routes.items():
+            if to is not None and key in self._called:
+                for danger in (each for each in to.route.keeping_out if each.is_fault):
+                    what = f"{to.cluster} stands by, because {danger.cause}"
+                    yield self._called[key], "", what, f"these calls stay at home until {danger.end}"
 
     def _apply(self, changes: Sequence[Change]) -> None:
         self._world.apply(changes)
@@ -112,18 +148,24 @@ class _UpgradedCluster:
             commit = self._world.commit()
             self.info = commit.info or self.info
             self.exports.update(commit.exports)
+            self.endpoints.update(commit.flat_exports)
+            self._routes.update(commit.routes)
             self._problems.update(commit.diagnostics)
 
 
 async def _read(cluster: Cluster, page: Overview) -> _UpgradedCluster:
-    objects, statuses = [], {}
+    objects = []
     for kind in (*kinds.KINDS, *(ATTACHED_KINDS.values() if page.mode.has_istiod else ())):
         for tree in await _list(cluster, kind, page.system_namespace if kind is kinds.CONFIG_MAP else ""):
             with suppress(DecodeError):  # peerd leaves such an object out too
                 obj = decode_checked(kind, tree)[0] if kind.name in POLICIES else decode_tree(kind, tree)
                 objects.append(ObjectChange(kind.name, obj.key, obj))
-                statuses[f"{kind.name}/{obj.key}"] = conditions(tree)
-    return _UpgradedCluster(await _settings(cluster, page), objects, statuses)
+    return _UpgradedCluster(await _settings(cluster, page), objects, *await _today(cluster))
+
+
+async def _today(cluster: Cluster) -> tuple[list[Diagnostic], list[NameRow]]:
+    replica = (await running_replicas(cluster))[0]
+    return await DIAGNOSTICS.read(cluster, replica), await read_names(cluster, replica)
 
 
 async def _list(cluster: Cluster, kind: kinds.Kind, namespace: str) -> list[Tree]:
@@ -147,6 +189,7 @@ async def _settings(cluster: Cluster, page: Overview) -> Settings:
         system_namespace=page.system_namespace,
         network=page.network,
         revision=option("--revision"),
+        probe_failover=False,  # a peer that is down now must not hide its verdict
         domain=page.cluster_domain,
         mode=page.mode,
         gateway_namespaces=page.gateway_namespaces.east_west,

@@ -243,9 +243,9 @@ class CheckProblem(Area):
         means="a rule names no trust domain, so it also matches callers of other trust domains",
     )
     UpgradeCloses = Warn[str, str, str](
-        "the upgrade stops calls to {service}: {problem}",
+        "the upgrade stops or moves calls of {service}: {problem}",
         "{fix}",
-        means="a cluster runs an older peerd, and this release would stop calls that skip a policy today",
+        means="a cluster runs an older peerd, and this release would stop some calls, or keep them at home",
         remedy="before you upgrade, make the change that the warning names",
     )
     UpgradeRefusesCluster = Warn[str, str, str, str](

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from peerd.model.problems.waypoints import ClosedProblem
 from peerd.model.protection import CLOSING_RULES
 from peerd.operate import links
 from tests.support.builders.attached import SERVER, TO_SERVICE, policy, waypoint
@@ -19,12 +20,16 @@ def test_the_plan_lists_what_a_cluster_with_fewer_rules_would_close(monkeypatch)
     meshes = Meshes(monkeypatch)
     east, west = apart(meshes)
     succeed(meshes, JOIN)
-    rules = 0
+    rules, shown = 0, []
 
     async def overview(cluster):
         return replace(await links.read_overview(cluster), closing_rules=rules)
 
+    async def today(_cluster):
+        return shown, []
+
     monkeypatch.setattr("peerd.operate.upgrade_closures.read_overview", overview)
+    monkeypatch.setattr("peerd.operate.upgrade_closures._today", today)
     names = "reviews", "ported", "fine"
     services = [service(name, GLOBAL | BOUND, ports=[HTTP], selector={"app": "reviews"}) for name in names]
     for cluster in (east, west):
@@ -34,8 +39,11 @@ def test_the_plan_lists_what_a_cluster_with_fewer_rules_would_close(monkeypatch)
     west.api.put(policy(TO_SERVICE | {"name": "ported"}, name="ported", ports=["80"]))
 
     plan = " ".join(succeed(meshes, UPGRADE).split())
-    assert "west: the upgrade stops calls to Service/shop/ported" in plan
+    assert "west: the upgrade stops or moves calls of Service/shop/ported" in plan
     assert (plan.count("the upgrade stops"), meshes.writes) == (1, 0)
     assert "west was not read" in " ".join(succeed(meshes, UPGRADE.replace("east,west", "east")).split())
-    rules = CLOSING_RULES
+    shown.append(ClosedProblem.PortClosedToPeers("Service/shop/ported", "", *"abcd"))
+    shown.append(ClosedProblem.RuleMissesPeers("Service/shop/ported", "", *"abc"))
+    assert "the upgrade stops" not in succeed(meshes, UPGRADE), "it is closed already"
+    rules, shown = CLOSING_RULES, []
     assert "the upgrade stops" not in succeed(meshes, UPGRADE)
