@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from tests.conformance.no_harm.allowed import ALLOWED, Case, host_in
+from tests.conformance.no_harm.allowed import ALLOWED, Case
 from tests.conformance.no_harm.changes import changes, comparable
 from tests.support.rigs.bare_istiod.trees import fields_of
 
@@ -25,8 +25,8 @@ def judge(before, after, stage):
         # A route of the user may have named a wrong port from the start.
         wrong = lacking and {target for _, target in _lacking(before[proxy]) if target.startswith("clusters")}
         for source, target in sorted(pair for pair in lacking if pair[1] not in wrong):
-            if (proxy, target) == (_CHART, "listeners > inner_connect_originate") and _is_no_surprise(
-                used, source, stage
+            if (proxy, target) == (_CHART, "listeners > inner_connect_originate") and _loses_nothing(
+                used, source, old[_CHART]
             ):
                 rows[UNLABELLED] += 1
             else:
@@ -61,11 +61,8 @@ def _lacking(resources):
     }
 
 
-def _is_no_surprise(used, source, stage):
-    """Either no route leads to these endpoints, or their Service reports that its requests fail."""
+def _loses_nothing(used, source, before):
+    """Either no route leads to these endpoints, or the gateway had no working one before either."""
     cluster = source.removeprefix("endpoints > ")
-    name, namespace, *_ = host_in(cluster).split(".")
-    return ("clusters", cluster) not in used or (
-        "IngressMissesPeers",
-        f"Service/{namespace}/{name}",
-    ) in stage.problems
+    members = before["endpoints"].get(cluster, {}).get("endpoints", {}).values()
+    return ("clusters", cluster) not in used or all(each.get("health_status", 0) > 1 for each in members)

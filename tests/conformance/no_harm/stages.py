@@ -44,7 +44,6 @@ class Stage:
     mirrored: dict = field(default_factory=dict)
     has_global_names: bool = False
     shared: frozenset = frozenset()  # the hosts of the Services with the label
-    problems: frozenset = frozenset()  # pairs of a code and its object
     with_sidecars: frozenset = frozenset()  # the hosts for which a peer has a Pod with a sidecar
 
 
@@ -71,7 +70,6 @@ def stages(meshes, *, has_network=True):
             dict(east.mirrored),
             names,
             frozenset(mesh.host(name) for mesh in meshes for name in mesh.sharing if is_labelled),
-            frozenset((each.code, each.object) for each in east.diagnostics.values()),
             with_sidecars,
         )
 

@@ -101,8 +101,8 @@ def test_peerd_still_gives_istiod_what_was_recorded_as_harmless(derived, recorde
 
 
 def test_the_judge_finds_the_harm_that_an_earlier_release_did(derived):
-    old, unreported = read("answers-0.5.0.json.xz"), replace(derived[LABELLED], problems=frozenset())
-    harms, _ = judge(old[BEFORE]["answers"], old[LABELLED]["answers"], unreported)
+    old = read("answers-0.5.0.json.xz")
+    harms, _ = judge(old[BEFORE]["answers"], old[LABELLED]["answers"], derived[LABELLED])
     for start in (
         "waypoint database > listeners > main_internal > listener_filters > envoy.filters.listener.http_insp",
         f"ingress chart > endpoints > {SHOP}: points to listeners > inner_connect_originate",
