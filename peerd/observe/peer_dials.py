@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from peerd.derive.commit import Commit
+from peerd.kube.pace import ObjectLimits
 from peerd.limits import PEER_ADDRESSES, PEER_PROBES, hit
 from peerd.model.clock import Clock
 from peerd.model.federation import NetworkGateway, RemotePeer
@@ -22,8 +23,8 @@ from peerd.transport.dial import DialError, DialStep, dial
 from peerd.transport.relay import Relay
 from peerd.transport.tls import TlsSource
 
-PAUSE = 5.0
-"""Seconds between two probes of one peer. A request that comes sooner waits for the next probe."""
+PAUSE, BURST = 5.0, 3
+"""After a burst, as of `peerd status` and then `peerd check`, probes of one peer are PAUSE seconds apart."""
 
 _Check = Callable[[PeerCertificate], str]
 _Place = tuple[str, int, Resolve, _Check]
@@ -46,7 +47,7 @@ class PeerDials:
         self._gateways: dict[ObjectKey, dict[str, NetworkGateway]] = {}
         self._need_gateway: set[str] = set()  # links to peers on our own network
         self._running: dict[ObjectKey, asyncio.Task[dict[str, Any]]] = {}
-        self._last: dict[ObjectKey, float] = {}  # when each peer was last dialled
+        self._pace = ObjectLimits[ObjectKey](1 / PAUSE, BURST)
         self._turns = asyncio.Semaphore(PEER_PROBES.value)
 
     def start(self, tls: TlsSource, resolve: Resolve, resolve_announced: Resolve) -> None:
@@ -89,10 +90,8 @@ class PeerDials:
         return await asyncio.shield(task)
 
     async def _probe(self, row: PeerSnapshot, tls: TlsSource) -> dict[str, Any]:
-        now = self._clock.monotonic()
-        self._last = {key: begun for key, begun in self._last.items() if now - begun < PAUSE}
-        await asyncio.sleep(self._last.get(row.key, now - PAUSE) + PAUSE - now)
-        self._last[row.key] = self._clock.monotonic()
+        await asyncio.sleep(self._pace.wait(row.key, self._clock.monotonic()))
+        self._pace.take(row.key, self._clock.monotonic())
         if self._turns.locked():
             hit(PEER_PROBES)
         async with self._turns:

@@ -53,8 +53,7 @@ async def pair(new_peerd):
     return east, west
 
 
-async def test_each_probe_is_a_new_dial(pair, certificates, monkeypatch):
-    monkeypatch.setattr(peer_dials, "PAUSE", 0.0)
+async def test_each_probe_is_a_new_dial(pair, certificates):
     east, west = pair
     shown = material(load_bundle(certificates / "west", time.time()), GATEWAY)
     async with gateway_of(shown) as hbone:
@@ -84,7 +83,6 @@ async def test_a_peer_that_has_moved_is_dialled_where_it_says_that_it_is(pair, m
     dials = east.peerd.dials
     # peerd refuses announced addresses of its own machine, but all clusters of this test run on one machine.
     monkeypatch.setattr(dials, "_resolve_announced", dials._resolve)
-    monkeypatch.setattr(peer_dials, "PAUSE", 0.0)
     (nobody,) = unused_ports(1)
     for port, answers in ((nobody, ["tcp", ""]), (west.peer_port, [""])):
         east.link_west(port, 15008)
@@ -106,17 +104,16 @@ async def test_an_unresolved_name_and_an_invalid_request_are_reported(pair):
     assert (status, "gateway=istio-system/peer-north" in text) == (400, True)
 
 
-async def test_a_peer_is_dialled_once_in_five_seconds(pair, monkeypatch):
-    """Further requests for the page wait for the next dial, and all get its result."""
-    monkeypatch.setattr(peer_dials, "PAUSE", 1.0)
+async def test_a_peer_is_dialled_three_times_at_once_and_then_once_in_five_seconds(pair):
+    """So `peerd check` does not wait after `peerd status`. Requests at the same time share one dial."""
     east, west = pair
     east.link_west(west.peer_port, 15008)
     await east.until_peer("west", lambda row: row.status.state is PeerState.LIVE)
     answers = await asyncio.gather(*[east.ask("probe?gateway=istio-system/peer-west") for _ in range(5)])
     (first,) = {answer["at"] for _, answer in answers}
-    _, answer = await east.ask("probe?gateway=istio-system/peer-west")
-    pause = dt.datetime.fromisoformat(answer["at"]) - dt.datetime.fromisoformat(first)
-    assert pause >= dt.timedelta(seconds=0.99)
+    later = [(await east.ask("probe?gateway=istio-system/peer-west"))[1]["at"] for _ in range(3)]
+    _, third, fourth = (dt.datetime.fromisoformat(at) - dt.datetime.fromisoformat(first) for at in later)
+    assert third < dt.timedelta(seconds=peer_dials.PAUSE - 0.01) <= fourth
 
 
 async def test_at_most_four_peers_are_dialled_at_once(pair):
