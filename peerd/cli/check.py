@@ -3,6 +3,8 @@
 import asyncio
 import os
 import sys
+from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 from typing import IO
 
@@ -10,16 +12,14 @@ import click
 from msgspec.structs import replace
 
 from peerd.cli.contexts import Names, Session, contexts_option, with_session
-from peerd.cli.join import read_values
 from peerd.cli.parameters import Duration, InputFile, Text, UserPath, choice
 from peerd.cli.terminal import fail, say, say_json
 from peerd.model import forms
 from peerd.model.diagnostic import Level
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
+from peerd.operate.check.facts import Mesh
 from peerd.operate.check.gather import gather_all
-from peerd.operate.join.precheck import with_join
-from peerd.operate.join.site import Options
 from peerd.operate.lost_access import lost_access
 from peerd.operate.upgrade_closures import upgrade_closures
 
@@ -98,16 +98,15 @@ async def check(
     if directory is not None and _has_files(directory):
         fail(f"--directory {directory}: is not empty; name a new directory")
 
-    given = read_values(values) if values else None
-    joining = Options(lambda _: None, session.kubeconfig, image=image, values=given)
+    with_join = _prepare_join(session, image, values) if values else None  # refuses a wrong file at once
     probes = not precheck and not DIALS.isdisjoint(wanted)
     clusters = await session.open(contexts)
     loop, is_told = asyncio.get_running_loop(), False
     end = loop.time() + patience
     while True:
         mesh = await gather_all(clusters, precheck=precheck, probes=probes)
-        if "join" in wanted:
-            mesh = await with_join(mesh, clusters, joining, values.name if values else "")
+        if "join" in wanted and any(here.awaits_join for here in mesh.clusters):
+            mesh = await (with_join or _prepare_join(session, image, None))(mesh, clusters)
         if "policy" in wanted and not precheck:
             running = [
                 cluster for cluster, here in zip(clusters, mesh.clusters, strict=True) if here.replicas
@@ -130,6 +129,16 @@ async def check(
         for line in report.text(result, symbols=_shows_symbols(), verbose=verbose, short=output == "short"):
             say(line)
     session.codes.append(result.exit_code)
+
+
+def _prepare_join(session: Session, image: str, values: IO[bytes] | None) -> Callable[..., Awaitable[Mesh]]:
+    """Return the function that tries the plan of `peerd join`. Most runs do without its many modules."""
+    from peerd.cli.join import read_values  # noqa: PLC0415
+    from peerd.operate.join import precheck, site  # noqa: PLC0415
+
+    given, name = (read_values(values), values.name) if values else (None, "")
+    options = site.Options(lambda _: None, session.kubeconfig, image=image, values=given)
+    return partial(precheck.with_join, options=options, values_file=name)
 
 
 def _chosen(only: tuple[str, ...], skip: tuple[str, ...]) -> list[str]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import functools
+import gc
 import sys
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
@@ -18,6 +19,8 @@ from peerd.model import forms
 from peerd.operate.clusters import Cluster, open_clusters
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NOT_ASKED, NotDoneError, with_context
+
+_YOUNG_OBJECTS = 200_000  # a command keeps most of what it reads, so collections would free little
 
 kubeconfig_option = click.option(
     "--kubeconfig",
@@ -131,10 +134,14 @@ def with_session(command: Callable[..., Awaitable[None]]) -> Callable[..., None]
     @functools.wraps(command)
     def main(*, kubeconfig: str, system_namespace: tuple[str, ...], **options: Any) -> None:
         session = Session(kubeconfig, system_namespace)
+        thresholds = gc.get_threshold()
+        gc.set_threshold(_YOUNG_OBJECTS)
         try:
             asyncio.run(run(session, options))
         except CredentialsError as error:
             fail(str(error))
+        finally:
+            gc.set_threshold(*thresholds)
         sys.exit(min(filter(None, session.codes), default=0))  # FINDINGS comes before NOT_ASKED
 
     return main

@@ -1,5 +1,7 @@
 """A click group that imports a command only when the command is called. This keeps `--help` fast."""
 
+import atexit
+import gc
 import importlib
 from collections.abc import Mapping
 from typing import Any
@@ -28,6 +30,12 @@ class LazyGroup(click.Group):
         self._modules = modules or {}
         self._sections = sections or {}
 
+    def __call__(self, *args: Any, **options: Any) -> Any:
+        """Run as the process's program. Collecting garbage among modules would take a fifth of its time."""
+        gc.disable()  # until the command is imported
+        atexit.register(gc.freeze)  # spares the last collection
+        return super().__call__(*args, **options)
+
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 (click's signature)
         return list(self._helps)
 
@@ -36,6 +44,10 @@ class LazyGroup(click.Group):
             return None
         name = cmd_name.replace("-", "_")
         module = importlib.import_module(self._modules.get(name, f"peerd.cli.{name}"))
+        if not gc.isenabled():
+            gc.freeze()
+            gc.unfreeze()  # all objects are in the oldest generation now, without a collection
+            gc.enable()
         command = getattr(module, name)
         assert isinstance(command, click.Command)  # noqa: S101 (our own table)
         return command

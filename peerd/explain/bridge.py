@@ -3,7 +3,7 @@
 from fractions import Fraction
 
 from peerd.explain.caller import Caller
-from peerd.explain.derived import details_of
+from peerd.explain.conditions import details_of
 from peerd.explain.facts import dig
 from peerd.explain.records import own_port
 from peerd.explain.steps import Result, Step, StepKind

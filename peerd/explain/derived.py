@@ -9,37 +9,24 @@ import msgspec
 
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
+from peerd.explain.conditions import details_of, generated_entries
 from peerd.explain.facts import Call, Objects, Served, Tree, condition, dig
 from peerd.explain.hostnames import service_of
 from peerd.explain.view import View
-from peerd.model import forms
-from peerd.model.address import NetworkAddress, Port, Scope, Service, ServicePorts, Workload
+from peerd.model.address import NetworkAddress, Port, Service, ServicePorts, Workload
 from peerd.model.authorization import Authorization
 from peerd.model.changes import AllocationChange, Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import is_derived, is_generated, recorded_addresses
-from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_SERVICE, ISTIO_GLOBAL, SCOPE
+from peerd.model.generated import is_derived, recorded_addresses
+from peerd.model.keys import ENTRY_SERVICE, ISTIO_GLOBAL, SCOPE
 from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
-from peerd.model.record import Record
-from peerd.model.service_details import DETAILS, ServiceDetails
-from peerd.publish.service_conditions import FEDERATED, NO_WAY, ROUTED
+from peerd.model.service_details import ServiceDetails
+from peerd.publish.service_conditions import FEDERATED
 from peerd.sources.decode import DecodeError, decode_checked
 from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload
-
-
-class Routed(Record, frozen=True):
-    """Where the status says that the calls of a name go. Without a `message`, they stay in this cluster."""
-
-    message: str = ""
-    fault: bool = False  # they have no path that works
-    here: bool = False
-    others: tuple[str, ...] = ()
-    exporters: tuple[str, ...] = ()  # all other clusters that have the name
-    is_probed: bool = False  # a fault of a gateway would show
-    lossy: tuple[str, ...] = ()  # the path to these clusters loses packets
 
 
 def derived_view(call: Call, objects: Objects, context: str) -> View:
@@ -121,17 +108,11 @@ def _as_exported(service: Tree) -> dict[str, object]:
     return {**service, "metadata": metadata}
 
 
-def _generated(objects: Objects) -> Iterator[Tree]:
-    entries = (tree for (kind, _), trees in objects.lists.items() if kind == "ServiceEntry" for tree in trees)
-    known = (tree for tree in entries if objects.has_services(tree["metadata"]["namespace"]))
-    return (tree for tree in known if is_generated(tree["metadata"]))
-
-
 def _with_generated(
     records: dict[str, Workload | Service], objects: Objects
 ) -> dict[str, Workload | Service]:
     """Add the names that only peerd's ServiceEntries show: those of other clusters, or of another domain."""
-    for entry in _generated(objects):
+    for entry in generated_entries(objects):
         namespace = entry["metadata"]["namespace"]
         name = (dig(entry, "metadata", "annotations", ENTRY_SERVICE) or "").rpartition("/")[2]
         for host, ips in recorded_addresses(entry).items():
@@ -157,42 +138,3 @@ def _also_in(
             if isinstance(each, Workload) and entry.service == own.resource_name:
                 more = ServicePorts(service.resource_name, entry.ports)
                 yield key, msgspec.structs.replace(each, services=(*each.services, more))
-
-
-def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
-    """Read the status of a name. If this cluster *has_own* endpoints and prefers them, others stand by."""
-    tree = view.service_object(service)
-    entry = next(
-        (each for each in _generated(view.objects) if service.hostname in dig(each, "spec", "hosts")), None
-    )
-    listed = (dig(entry, "metadata", "annotations", ENTRY_CLUSTERS) or "").split(", ")
-    exporters = tuple(each for each in listed if forms.fits(forms.CLUSTER_ID, each))
-    status, details = condition(tree, ROUTED), details_of(tree)
-    if details.routed_host not in {"", service.hostname}:
-        exporters = details.exporters if service.hostname in details.hosts else exporters
-    elif status and (entry is not None or service.hostname in details.hosts):
-        scopes = () if service.load_balancing is None else service.load_balancing.routing_preference
-        stays = has_own and details.called_here and scopes[:1] == (Scope.NETWORK,) and not details.steered
-        return Routed(
-            status["message"] + ("; the name prefers the caller's network" if stays else ""),
-            fault=status["reason"] == NO_WAY,
-            here=details.called_here,
-            others=() if stays else details.called,
-            exporters=exporters or details.exporters,
-            is_probed=True,
-            lossy=details.lossy,
-        )
-    if has_own or not exporters:
-        return Routed()
-    return Routed(
-        f"{service.hostname} is exported by {', '.join(exporters)}", others=exporters, exporters=exporters
-    )
-
-
-def details_of(service: Tree | None) -> ServiceDetails:
-    """Return what the status of a Service says."""
-    data = condition(service, DETAILS).get("message", "")
-    try:
-        return msgspec.json.decode(data, type=ServiceDetails)
-    except msgspec.DecodeError:
-        return ServiceDetails()

@@ -14,7 +14,7 @@ from peerd.explain.arrival import arrive, policy_steps
 from peerd.explain.bridge import behind_bridge, bridge_step
 from peerd.explain.caller import Caller, find_caller
 from peerd.explain.clusters import clusters_step, gateway_step, lossy_path, unseen
-from peerd.explain.derived import Routed, routed
+from peerd.explain.conditions import Routed, routed
 from peerd.explain.facts import Call
 from peerd.explain.no_endpoint import causes, why_missing
 from peerd.explain.records import (

@@ -4,7 +4,7 @@ from fractions import Fraction
 
 from peerd.derive.policy.targets import Place
 from peerd.explain.attached import authorization_policies, gateway_name
-from peerd.explain.derived import routed
+from peerd.explain.conditions import routed
 from peerd.explain.facts import dig
 from peerd.explain.records import key_of
 from peerd.explain.steps import ASK_OPERATOR, Result, Step, StepKind, listed

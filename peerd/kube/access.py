@@ -1,12 +1,17 @@
 """The address, certificates and token of an API server: from the Pod's service account, or a kubeconfig."""
 
+import asyncio
+import atexit
+import base64
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cache
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 from time import monotonic
 
+from peerd.files import read_file
 from peerd.kube.kubeconfig import CredentialsError, Fields
 from peerd.transport.address import join_address
 
@@ -59,22 +64,50 @@ def _read(name: str) -> str:
 
 
 async def from_kubeconfig(cluster: Fields, user: Fields) -> Access:
-    """Let kubernetes_asyncio load the certificates and tokens. It raises errors of many types."""
-    from kubernetes_asyncio import client, config  # noqa: PLC0415 (35 MiB that a Pod does not need)
+    """Load the certificates and the token. Raises OSError, ValueError, and an auth-provider's own errors."""
+    host = str(cluster["server"]).rstrip("/")
+    header = await (_ask_provider(user) if "auth-provider" in user else asyncio.to_thread(_header, user))
+    wanted = (cluster, "certificate-authority"), (user, "client-certificate"), (user, "client-key")
+    ca, certificate, key = (_file(*each) if host.startswith("https") else None for each in wanted)
+
+    async def authorization() -> str | None:
+        return header
+
+    is_verified = "insecure-skip-tls-verify" not in cluster
+    return Access(host, authorization, ca, certificate, key, is_verified, cluster.get("tls-server-name"))
+
+
+def _header(user: Fields) -> str | None:
+    if token := user.get("token") or ("tokenFile" in user and read_file(user["tokenFile"]).decode()):
+        return f"Bearer {token}"
+    if "username" in user and "password" in user:
+        return f"Basic {base64.b64encode('{username}:{password}'.format_map(user).encode()).decode()}"
+    return None
+
+
+async def _ask_provider(user: Fields) -> str | None:
+    """Let kubernetes_asyncio get or renew the token of an OIDC or GCP user."""
+    from kubernetes_asyncio import client, config  # noqa: PLC0415 (takes 35 MiB, and a third of a second)
 
     alone = {
         "contexts": [{"name": "the", "context": {"cluster": "the", "user": "the"}}],
-        "clusters": [{"name": "the", "cluster": cluster}],
-        "users": [{"name": "the", "user": user or {"token": ""}}],  # the library fails on an empty user
+        "clusters": [{"name": "the", "cluster": {"server": ""}}],
+        "users": [{"name": "the", "user": user}],
     }
     loaded = client.Configuration()
     await config.load_kube_config_from_dict(alone, "the", loaded)
-    return Access(
-        str(loaded.host),
-        partial(loaded.get_api_key_with_prefix, "BearerToken"),
-        loaded.ssl_ca_cert,
-        loaded.cert_file,
-        loaded.key_file,
-        loaded.verify_ssl,
-        loaded.tls_server_name,
-    )
+    return await loaded.get_api_key_with_prefix("BearerToken")
+
+
+def _file(fields: Fields, name: str) -> str | None:
+    data = fields.get(f"{name}-data")
+    return _temporary_file(base64.b64decode(data)) if data else fields.get(name)
+
+
+@cache
+def _temporary_file(content: bytes) -> str:
+    """Return a private file that is deleted when we exit. The module ssl reads keys only from files."""
+    with NamedTemporaryFile(delete=False) as file:
+        atexit.register(Path(file.name).unlink, missing_ok=True)
+        file.write(content)
+    return file.name

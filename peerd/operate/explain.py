@@ -7,7 +7,6 @@ from contextlib import suppress
 import msgspec
 
 from peerd.explain.attached import backends_of
-from peerd.explain.derived import derived_view
 from peerd.explain.facts import Call, Objects, PodPort, Served, dig
 from peerd.explain.hostnames import service_of
 from peerd.explain.network import east_west_gateways
@@ -25,7 +24,7 @@ from peerd.model.resource import DecodeError
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_page, searched, with_emergency_stop
 from peerd.operate.errors import explain as explain_error
-from peerd.operate.namespaces import component_namespaces, peerd_namespaces
+from peerd.operate.namespaces import GATEWAY_NAMESPACE, component_namespaces, peerd_namespaces
 from peerd.operate.pages import Page
 from peerd.operate.port_forward import is_listening
 from peerd.operate.trees import NAMESPACE, Tree, is_ready
@@ -53,7 +52,6 @@ _OTHER_POLICIES = {
     "policy.networking.k8s.io/v1alpha1": "AdminNetworkPolicies",
     "policy.networking.k8s.io/v1alpha2": "ClusterNetworkPolicies",
 }
-_GATEWAY_NAMESPACES = ("istio-eastwest",)  # peerd trusts these by default
 _TEST_CONNECTIONS = 8
 _BACKENDS = 8
 
@@ -139,6 +137,8 @@ async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:
         nodes, dns = await _components(cluster)
         view = View(answer.served, Objects(lists, system, nodes, dns), cluster.context)
     else:
+        from peerd.explain.derived import derived_view  # noqa: PLC0415 (loads all of derivation)
+
         view = derived_view(call, Objects(lists, system), cluster.context)
     return await _with_network(cluster, view, {*namespaces, *([call.namespace] if call.pod else [])}, notes)
 
@@ -147,7 +147,7 @@ async def _with_network(cluster: Cluster, view: View, namespaces: set[str], note
     """Add the gateways between clusters, and the NetworkPolicies of their namespaces and of *namespaces*."""
     own = {key.partition("/")[0] for key in view.served.gateways}
     found: _Lists = {}
-    places = sorted({view.objects.system_namespace, *(own or _GATEWAY_NAMESPACES)})
+    places = sorted({view.objects.system_namespace, *(own or [GATEWAY_NAMESPACE])})
     await asyncio.gather(*(_read(cluster, found, resources.GATEWAY, each) for each in places))
     gateways = tuple(tree for key in sorted(found) for tree in found[key])
     own |= {tree["metadata"]["namespace"] for tree in east_west_gateways(gateways)}

@@ -16,13 +16,13 @@ from peerd.operate import gateway_needs, manifests
 from peerd.operate.apply import Applied, owner_of, plan_gateway
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
+from peerd.operate.namespaces import GATEWAY_NAMESPACE
 from peerd.operate.overview import Overview, read_overview
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Step, Wait
 from peerd.operate.trees import NAMESPACE, Tree, conditions, key_of
 
 NODE = resource_of(kinds.NODE)
-DEFAULT_NAMESPACE = "istio-eastwest"
 
 
 async def plan(
@@ -103,7 +103,7 @@ def find_present(gateways: Iterable[Tree], overview: Overview, namespace: str) -
 def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
     known = overview.gateway_namespaces.run or overview.gateway_namespaces.east_west
     if not wanted:
-        return DEFAULT_NAMESPACE if DEFAULT_NAMESPACE in known else overview.system_namespace
+        return GATEWAY_NAMESPACE if GATEWAY_NAMESPACE in known else overview.system_namespace
     known += overview.gateway_namespaces.with_role
     if wanted in known:
         return wanted

@@ -19,8 +19,8 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import running_replicas
 from peerd.operate.describe import describe
 from peerd.operate.errors import Attempt, NotDoneError, errors_of
-from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Link, Side, problem_of, read_sides
+from peerd.operate.namespaces import GATEWAY_NAMESPACE
 from peerd.operate.pages import PEERS
 from peerd.operate.pins import plan_new_pin
 from peerd.operate.plan.steps import Step, Wait
@@ -163,7 +163,7 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     needed = [] if exists else [manifests.namespace(namespace)]
     if (
         present is None
-        and namespace == DEFAULT_NAMESPACE
+        and namespace == GATEWAY_NAMESPACE
         and namespace not in side.overview.gateway_namespaces.run
     ):
         needed += gateway_needs.rights(side.overview, namespace)  # or peerd would not trust that namespace
@@ -233,7 +233,7 @@ def check(side: Side, card: Card) -> None:
 
 def choose_namespace(side: Side, card: Card, wanted: str) -> str:
     trusted = side.overview.gateway_namespaces.remote
-    preferred = (card.gateway.namespace, DEFAULT_NAMESPACE, side.overview.system_namespace)
+    preferred = (card.gateway.namespace, GATEWAY_NAMESPACE, side.overview.system_namespace)
     namespace = wanted or next(name for name in preferred if name in trusted)
     if namespace not in trusted:
         raise NotDoneError(

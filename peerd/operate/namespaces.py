@@ -14,6 +14,7 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.trees import Tree, label
 
 DEFAULT = "istio-system"
+GATEWAY_NAMESPACE = "istio-eastwest"  # peerd trusts its Gateways by default
 OPTION = "--system-namespace"
 
 _BINDING = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings", "ClusterRoleBinding")

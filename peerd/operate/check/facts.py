@@ -4,8 +4,9 @@ import re
 import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import cached_property
 from itertools import pairwise
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -45,7 +46,7 @@ class UnknownError(Exception):
     """A check needs something that could not be read. The message says what is missing, and why."""
 
 
-class ReplicaFacts(Record, frozen=True):
+class ReplicaFacts(Record, frozen=True, gc=True, dict=True):
     """One peerd, and its debug pages by name. `problems` has the error of each unreadable page.
 
     `probes` are the answers of `/debug/probe`, by Gateway. All stay JSON, for the bug report.
@@ -60,7 +61,13 @@ class ReplicaFacts(Record, frozen=True):
 
     def page(self, page: Page[T]) -> T | None:
         """Return the records of *page*, or None if it was not read; raises UnknownError."""
-        return _decoded(page, self.pages.get(page.name))
+        if page not in self._decoded:
+            self._decoded[page] = _decoded(page, self.pages.get(page.name))
+        return cast("T | None", self._decoded[page])
+
+    @cached_property
+    def _decoded(self) -> dict[Page[Any], object]:
+        return {}  # some checks ask for a page once for each Service
 
     def probe(self, link: Link) -> Dials | None:
         """Return the test connections over *link*, or None if it was not dialled; raises UnknownError."""
@@ -79,7 +86,7 @@ def _decoded(page: Page[T], content: object) -> T | None:
         raise UnknownError(str(error)) from error
 
 
-class ClusterFacts(Record, frozen=True):
+class ClusterFacts(Record, frozen=True, gc=True, dict=True):
     """One cluster at the moment `now` (Unix seconds).
 
     `objects` has the result of each query in `gather.QUERIES` that succeeded.
@@ -134,7 +141,7 @@ class ClusterFacts(Record, frozen=True):
         """All that peerd says about itself; raises UnknownError."""
         return self.page(OVERVIEW)
 
-    @property
+    @cached_property
     def diagnostics(self) -> list[Diagnostic]:
         """The problems that any replica reports."""
         return sorted({problem for page in self.pages(DIAGNOSTICS) for problem in page})

@@ -4,7 +4,8 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import Any
+from functools import partial
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -35,11 +36,12 @@ from peerd.operate.control_plane import (
     read_remote_clusters,
     searched,
 )
-from peerd.operate.expose import DEFAULT_NAMESPACE
-from peerd.operate.namespaces import component_namespaces
+from peerd.operate.namespaces import GATEWAY_NAMESPACE, component_namespaces
 from peerd.operate.overview import BASICS
 from peerd.operate.pages import PEERS
 from peerd.operate.trees import Tree, is_ready
+
+T = TypeVar("T")
 
 _PROBE_SECONDS = 60.0
 """No new dial starts after this many seconds. Each dial takes up to 20 s if there is no answer."""
@@ -93,15 +95,15 @@ async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
     facts = ClusterFacts(cluster.context, time.time())
     try:
         # Send one request first: if the server does not answer, the others are not sent.
-        await _list(cluster, QUERIES["namespaces"])
+        first, *others = QUERIES.values()
+        namespaces = await _list(cluster, first)
         (replicas, problem), lists = await asyncio.gather(
-            _replicas(cluster, probes=probes),
-            asyncio.gather(*(_list(cluster, query) for query in QUERIES.values())),
+            _replicas(cluster, probes=probes), _in_turns(partial(_list, cluster), others)
         )
         trusted = await component_namespaces(cluster, _ztunnel_accounts(replicas))
     except (ApiError, ApiUnreachableError, UnknownError) as error:
         return msgspec.structs.replace(facts, problem=str(error))
-    answers = dict(zip(QUERIES, lists, strict=True))
+    answers = dict(zip(QUERIES, (namespaces, *lists), strict=True))
     unknown = {name: each for name, each in answers.items() if isinstance(each, str)}
     facts = msgspec.structs.replace(
         facts,
@@ -142,7 +144,7 @@ def without_tenants(facts: ClusterFacts, trusted: frozenset[str]) -> ClusterFact
             for name in ("peerd deployments", "peerd pods")
         }
         option = msgspec.structs.replace(facts, objects=ours).option
-        remote = trusted | {DEFAULT_NAMESPACE, *option("--trusted-gateway-namespaces").split(",")}
+        remote = trusted | {GATEWAY_NAMESPACE, *option("--trusted-gateway-namespaces").split(",")}
         own = remote.union(option("--gateway-namespaces").split(","))
 
     def counts(name: str, tree: Tree) -> bool:
@@ -227,11 +229,11 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
     )
 
 
-async def _in_turns(read: Callable[[str], Awaitable[Any]], names: Iterable[str]) -> list[Any]:
-    """Read pages only a few at a time, because each needs a connection through the API server."""
+async def _in_turns(read: Callable[[T], Awaitable[Any]], names: Iterable[T]) -> list[Any]:
+    """Read only a few things at a time, because each needs a connection, and so a TLS handshake."""
     turns = asyncio.Semaphore(4)
 
-    async def one(name: str) -> Any:
+    async def one(name: T) -> Any:
         async with turns:
             return await read(name)
 

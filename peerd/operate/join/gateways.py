@@ -11,7 +11,6 @@ from peerd.model.keys import GATEWAY_NAME, GENERATED_LABEL
 from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.model.printable import some
 from peerd.operate.apply import owner_of
-from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import Values, releases
 from peerd.operate.install.running_istio import argument
@@ -21,6 +20,7 @@ from peerd.operate.join.live import Live
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import GATEWAY as GATEWAY_VALUES
 from peerd.operate.join.values import given, map_at, value_at, with_value
+from peerd.operate.namespaces import GATEWAY_NAMESPACE
 from peerd.operate.plan.tools import GATEWAYS, Tools, ask
 from peerd.operate.trees import Tree, key_of
 
@@ -69,7 +69,7 @@ def check_install(preflight: Preflight, tools: Tools) -> None:
     lacking = {
         key_of(service): access.limits_lacking(service, after)
         for service in json.loads(ask(f"{tools.kubectl} {query}"))["items"]
-        if service["metadata"]["namespace"] in {wanted.namespace, DEFAULT_NAMESPACE, *listed}
+        if service["metadata"]["namespace"] in {wanted.namespace, GATEWAY_NAMESPACE, *listed}
     }
     is_new = lacking.pop(f"{wanted.namespace}/{_name_in(after)}", None)
     lines = preflight.problems if is_new else preflight.warnings
@@ -89,7 +89,7 @@ async def _other_gateways(site: Site, live: Live) -> list[Tree]:
     if not site.peerd:
         return []
     listed = argument(site.peerd, "--gateway-namespaces").split(",")
-    namespaces = {*linking.trusted_namespaces(site), *listed, DEFAULT_NAMESPACE}
+    namespaces = {*linking.trusted_namespaces(site), *listed, GATEWAY_NAMESPACE}
     return [
         tree
         for tree in await site.cluster.client.list(GATEWAY, empty_on={NOT_FOUND})

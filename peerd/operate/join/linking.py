@@ -14,12 +14,12 @@ from peerd.operate import link, pins
 from peerd.operate.control_plane import PageError
 from peerd.operate.describe import describe
 from peerd.operate.errors import NotDoneError
-from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.install.running_istio import argument
 from peerd.operate.join import families, one_way_links, values
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.link_moves import finish_move
 from peerd.operate.links import Link, find_links, problem_of, read_side
+from peerd.operate.namespaces import GATEWAY_NAMESPACE
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Action, Later, Wait, Write
@@ -36,7 +36,7 @@ def trusted_namespaces(site: Site) -> set[str]:
     given = values.given(site)
     listed = values.value_at(site.journal.values if given is None else given, _TRUSTED)
     if not isinstance(listed, list):
-        listed = [] if site.peerd else [DEFAULT_NAMESPACE]
+        listed = [] if site.peerd else [GATEWAY_NAMESPACE]
     return {site.istio.namespace, *running.split(","), *map(str, listed)} - {""}
 
 

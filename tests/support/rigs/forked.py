@@ -19,7 +19,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
 
-_USED = ("peerd.cli.serve", "peerd.cli.gateway", "peerd.transport.grpcaio", "kubernetes_asyncio")
+_USED = ("peerd.cli.serve", "peerd.cli.gateway", "peerd.transport.grpcaio")
 """The modules that `peerd serve` and `peerd gateway` import, including those imported inside functions."""
 _SET_PARENT_DEATH_SIGNAL = 1  # of prctl(2)
 

@@ -1,10 +1,12 @@
 """peerd reads a kubeconfig as kubectl does. A real kubectl asks the same server with the same files."""
 
 import asyncio
+import base64
 import json
 import os
 import pty
 import sys
+import warnings
 
 import pytest
 from aiohttp import web
@@ -117,6 +119,20 @@ async def test_the_server_and_the_plugin_see_what_they_see_of_kubectl(rig, user,
     assert seen == await rig.kubectl(file)
 
 
+async def test_certificates_may_stand_in_the_file_and_an_auth_provider_gives_its_token(rig):
+    def inline(fields):
+        read = {key: base64.b64encode((rig.folder / name).read_bytes()) for key, name in fields.items()}
+        return dict.fromkeys(fields, "") | {f"{key}-data": data.decode() for key, data in read.items()}
+
+    token = f"e30.{base64.b64encode(json.dumps({'exp': 9_999_999_999}).encode()).decode().rstrip('=')}.e30"
+    settings = {"id-token": token, "idp-issuer-url": rig.url, "client-id": "a"}
+    user = inline(CERTIFICATE) | {"auth-provider": {"name": "oidc", "config": settings}}
+    file = rig.write(user, inline({"certificate-authority": "ca.pem"}))
+    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # the library calls utcnow
+        seen = await rig.peerd(file)
+    assert seen == await rig.kubectl(file) == ([f"authorization: Bearer {token}", "certificate"], None)
+
+
 async def test_the_first_file_wins_and_empty_files_are_skipped(rig):
     (rig.folder / "empty").touch()
     first = rig.write({"token": "first"}, name="first")
@@ -130,6 +146,8 @@ async def test_the_first_file_wins_and_empty_files_are_skipped(rig):
     [
         ({"token": "t", "as-groups": ["a"]}, {}, "has as-groups, but no `as`"),
         ({"token": "t", "as": "a", "as-groups": "ab"}, {}, "as-groups is not a list"),
+        ({"token": "t"}, {"certificate-authority": "none.pem"}, "No such file.*none.pem"),
+        ({"tokenFile": "none"}, {}, "No such file.*none"),
         ({"token": "t"}, {"insecure-skip-tls-verify": True}, "has a CA and insecure-skip-tls-verify"),
         ({"exec": {**PLUGIN, "command": "./none", "installHint": "Get it\nhere"}}, {}, "none: .*Get it here"),
         ({"exec": {**PLUGIN, "command": "false"}}, {}, "exec false: ended with code 1"),

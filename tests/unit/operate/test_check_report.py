@@ -7,6 +7,7 @@ from peerd.model.diagnostic import Level
 from peerd.operate.check import report
 from peerd.operate.check.catalogue import CHECKS, IDS, MESH_CHECKS
 from peerd.operate.check.facts import ClusterFacts
+from peerd.operate.pages import Page
 from tests.support.builders.checked_facts import NOW, cluster, mesh, peer_row, pod, replica
 
 LOST = replica("east", peers=[peer_row("istio-system/west", "west", "stale", reason="no heartbeat")])
@@ -20,6 +21,13 @@ def test_the_report_keeps_the_lines_that_scripts_match():
     assert "     ❌ Disconnected from west (address: 203.0.113.7)" in lines
     assert "     more: docs/reference/checks.md#peers" in lines
     assert lines[-1].startswith("1 error, 0 warnings")
+
+
+def test_a_report_decodes_each_page_once(monkeypatch):
+    decoded, decode = [], Page.decode
+    monkeypatch.setattr(Page, "decode", lambda page, tree: decoded.append(page.name) or decode(page, tree))
+    report.run(mesh(cluster("east", "west")), IDS)
+    assert decoded.count("diagnostics") == decoded.count("peers") == 1
 
 
 def test_without_a_terminal_words_replace_symbols():
