@@ -7,7 +7,7 @@ import asyncio
 import gc
 import logging
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from pathlib import Path
 
@@ -56,19 +56,21 @@ def _signer(root: Path, cluster: str) -> _Signer:
     return sign
 
 
-def _gateway(sign: _Signer, account: str) -> TunnelEnds:
+def _gateway(sign: _Signer, account: str, has_waypoint: Callable[[int], bool]) -> TunnelEnds:
     @cache
     def workload(namespace: str, name: str) -> Workload:
         return ztunnel_with(sign(namespace, name), [])
 
     def find(authority: str) -> Workload:
         name, namespace, _ = authority.split(".", 2)
-        return workload(namespace, "waypoint" if mesh.has_waypoint(int(name.removeprefix("app-"))) else name)
+        return workload(namespace, "waypoint" if has_waypoint(int(name.removeprefix("app-"))) else name)
 
     return TunnelEnds(sign(SYSTEM, account), find)
 
 
 class Peers:
+    importer = "bench"
+
     def __init__(self) -> None:
         self._world = World(Settings(cluster_id="c0", mode=RunMode.ADDON, only_asked_names=True))
         self._peers: list[PeerService] = []
@@ -118,9 +120,9 @@ class Peers:
             server = Http2Server(f"{address(number)}:{PORT}", peer.handlers(), tls=FixedTls(own))
             await server.start()
             self._servers.append(server)
-            self._gateways[address(number)] = _gateway(sign, "peerd")
+            self._gateways[address(number)] = _gateway(sign, "peerd", self._has_waypoint)
             pins.append(public_key_sha256(x509.load_pem_x509_certificates(own.certificate_chain)[1]))
-        self._gateways[""] = _gateway(_signer(root, "bench"), "eastwest")
+        self._gateways[""] = _gateway(_signer(root, "bench"), "eastwest", self._has_waypoint)
         for port in (15008, FIRST_SUBSET_PORT):  # the benchmark has a network namespace of its own
             self._servers.append(await asyncio.start_server(self._answer, "0.0.0.0", port, reuse_port=True))
         gc.freeze()
@@ -143,9 +145,17 @@ class Peers:
             peer.commit([(key, export and self._of_peer(number, export)) for key, export in commit.exports])
         return commit
 
-    def _of_peer(self, number: int, export: FederatedService) -> FederatedService:
+    def _has_waypoint(self, service: int) -> bool:
+        return mesh.has_waypoint(service)
+
+    def _owners(self, _export: FederatedService) -> Sequence[int]:
+        return range(len(self._peers))
+
+    def _of_peer(self, number: int, export: FederatedService) -> FederatedService | None:
         """Return an export in a peer's own network, with a grant for the waypoint of each other cluster."""
-        others = ("bench", *(f"c{other}" for other in range(len(self._peers)) if other != number))
+        if number not in (owners := self._owners(export)):
+            return None
+        others = (self.importer, *(f"c{other}" for other in owners if other != number))
         grants = (grant_for(to, _spiffe_id(export.namespace, "waypoint")) for to in others if export.waypoint)
         return replace(
             export,
