@@ -71,8 +71,8 @@ def test_dashboard_and_check_judge_a_fault_that_no_dial_sees_alike(way, is_writt
     east, west = cluster("east", "west"), page_facts.peer("west")
     if way is Way.UNREACHABLE:  # on a flat network
         east.replicas[0].probes["istio-system/west"]["dataPlane"] = None
-    status = east.links[0].tree["status"]["conditions"]
     if is_written:
+        status = east.links[0].tree["status"]["conditions"]
         status[-1] = condition(status[-1]["type"], "False", reason=way.value[0])
     else:
         east.replicas[0].pages["peers"][0]["dataPlaneReason"] = way.value[0]
