@@ -32,6 +32,7 @@ from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
 from peerd.derive.differences.differences import Differences
 from peerd.derive.differences.digests import Digests
+from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.departures import Departures
@@ -68,6 +69,7 @@ from peerd.derive.local.services import Services
 from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
+from peerd.derive.network.closed_pods import ClosedPods
 from peerd.derive.objects.generation import Generation
 from peerd.derive.objects.istiod_limits import MisreadPolicies, SidecarCallers
 from peerd.derive.objects.unserved import Unserved
@@ -134,6 +136,7 @@ class World:
         self._reported: dict[tuple[str, Any], Exception] = {}
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
         given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
+        self._pod_policies = PodPolicies(self.engine, given, ClosedPods(self.engine, given))
         exports = self._export(given)
         self._departures = Departures(self.engine, given, exports)
         tables = self._route(given, exports)
@@ -242,7 +245,7 @@ class World:
         nodes = NodePorts(engine, given.settings, inputs.node_entrances, inputs.pods)
         info = OwnPeerInfo(engine, given, segments=self._segments, nodes=nodes)
         self._info_changes = engine.output(info.table)
-        policies = Policies(engine, given, links=self.gateways.remote)
+        policies = Policies(engine, given, given.hostnames.table, links=self.gateways.remote)
         outside = RemoteMachines(engine, given, info=info.table)
         endpoints = Endpoints(engine, given, policies=policies, outside=outside)
         slices = Slices(engine, given)
@@ -270,7 +273,8 @@ class World:
     def _export(self, given: GivenWorkloads) -> Summaries:
         audiences = Audiences(self.engine, given)
         bridges = Bridges(self.engine, given, audiences)
-        summaries = Summaries(self.engine, given, audiences, bridges)
+        summaries = Summaries(self.engine, given, audiences, bridges, self._pod_policies.closed.table)
+        self._report(self._pod_policies.closed.diagnostics)
         flat = FlatExports(self.engine, given, audiences, summaries.groups)
         self._commit_as("flat_exports", flat.everybody)
         self._commit_as("segment_flat_exports", flat.segment)
@@ -299,7 +303,14 @@ class World:
         engine, names = self.engine, self.global_services
         hop_targets = self._offer_hop(given)
         self._placement = EntryPlacements(engine, given, exports.outside.table)
-        tables = RoutingTables(engine, given, exports, hop_targets, self._placement.selects_local_endpoints)
+        tables = RoutingTables(
+            engine,
+            given,
+            exports,
+            hop_targets,
+            self._placement.selects_local_endpoints,
+            pod_policies=self._pod_policies,
+        )
         self.flat = flat = FlatEndpoints(engine, given, tables.routing)
         services = engine.union(
             "all services", tables.stand_ins.services, names.local_wire, tables.for_machines, names.wire
@@ -433,10 +444,9 @@ class World:
 
     def _compare_policies(self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers) -> Differences:
         engine = self.engine
-        groups = tables.exports.policy_groups
-        digests = Digests(engine, given, groups=groups, summaries=tables.exports)
+        digests = Digests(engine, given, pods=self._pod_policies, summaries=tables.exports)
         self._commit_as("exports", digests.add_to(engine, offers) if given.settings.sends_digests else offers)
-        return Differences(engine, given, groups, digests, tables.exports)
+        return Differences(engine, given, self._pod_policies.groups, digests, tables.exports)
 
     def _configure_gateways(self, given: GivenWorkloads, exports: Summaries) -> None:
         own = GatewayConfig(

@@ -11,7 +11,8 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.differences.groups import Group, Groups, Rules
+from peerd.derive.differences.groups import Group, Rules
+from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
@@ -46,10 +47,10 @@ def label_hashes(pairs: Iterable[tuple[str, str]]) -> tuple[int, ...]:
 class Digests:
     """`table` has OwnPolicies under the `<namespace>/<name>` of each exported service."""
 
-    def __init__(self, engine: Engine, given: GivenNames, *, groups: Groups, summaries: Summaries) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, *, pods: PodPolicies, summaries: Summaries) -> None:
         self._mesh = given.mesh
         self._inputs = given.inputs
-        self._groups = groups
+        self._pods, self._groups = pods, pods.groups
         self._hostnames = given.hostnames
         self._summaries = summaries
         joined = (given.inputs.services, given.inputs.service_entries)
@@ -67,7 +68,7 @@ class Digests:
         own = ctx.same(self.table)
         if own is None:
             return offer
-        digests = msgspec.structs.replace(own.digests, pods=self._summaries.pod_policies.announced(ctx, key))
+        digests = msgspec.structs.replace(own.digests, pods=self._pods.announced(ctx, key))
         return msgspec.structs.replace(offer, policies=shared(digests))
 
     def _own(self, ctx: Context, key: str, scoped: ScopedService) -> OwnPolicies | None:

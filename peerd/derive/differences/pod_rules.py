@@ -9,13 +9,13 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from peerd.derive.differences.groups import Groups
-from peerd.derive.exports.closed_pods import ClosedPods
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.network.closed_pods import ClosedPods
 from peerd.derive.policy.conditions import ALLOW, DENY, action_of, conditions_of
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.derive.policy.single_rules import OF_CALLER, single_rules
@@ -73,8 +73,8 @@ NO_MISMATCH = Mismatch()
 class PodPolicies:
     """Finds the rules of our Pods for their summary, and compares them with those of an import."""
 
-    def __init__(self, engine: Engine, given: GivenWorkloads, groups: Groups, closed: ClosedPods) -> None:
-        self._given, self._groups, self._closed = given, groups, closed
+    def __init__(self, engine: Engine, given: GivenWorkloads, closed: ClosedPods) -> None:
+        self._given, self.groups, self.closed = given, Groups(engine, given), closed
         self._policies = engine.derive("rules by policy", given.inputs.authorizations, self._read)
         self._general = engine.index(
             "rules for all Pods", self._policies, lambda _key, to: () if to.scope is None else (to.scope,)
@@ -88,7 +88,7 @@ class PodPolicies:
 
     def announced(self, ctx: Context, service: str) -> PodRules:
         """Return what peers are told about the Pods of `<namespace>/<name>`."""
-        own = ctx.ask(self._own, service) if self._closed.has_policies(ctx) else ()
+        own = ctx.ask(self._own, service) if self.closed.has_policies(ctx) else ()
         return own[0].rules if own else NO_RULES
 
     def mismatch(self, ctx: Context, to: Import, key: str) -> Mismatch:
@@ -100,7 +100,7 @@ class PodPolicies:
         if told is None or Aspect.AUTHORIZATION in told.may_differ:
             return NO_MISMATCH
         theirs = _rules_of(service, told)
-        if theirs is None or not (theirs.used or self._closed.has_policies(ctx)):
+        if theirs is None or not (theirs.used or self.closed.has_policies(ctx)):
             return NO_MISMATCH
         for own in () if is_narrow(service.name) else ctx.ask(self._own, service.resource_name):
             if not own.has_pods or not (key == own.key or (own.is_shared and to.origin.same_names)):
@@ -164,9 +164,9 @@ class PodPolicies:
             _listed(on_all),
             _listed(used - on_all),
             _listed(_rules(self._perhaps(ctx, info)) - used),
-            self._closed.is_isolated(ctx, info),
+            self.closed.is_isolated(ctx, info),
         )
-        walls = self._closed.stays_local(ctx, info)
+        walls = self.closed.stays_local(ctx, info)
         if walls and names.protections.allows_gaps(ctx, info):
             walls = []
         own = _OwnRules(
@@ -178,7 +178,7 @@ class PodPolicies:
             shared(rules),
             tuple({each.name: each for policies in pods for each in policies}.values()),
             tuple(sorted({str(policy.key) for policy in walls})),
-            tuple(self._closed.admitting_by_address(ctx, info)),
+            tuple(self.closed.admitting_by_address(ctx, info)),
         )
         return (own,)
 
@@ -193,15 +193,15 @@ class PodPolicies:
     def _of_pending(
         self, ctx: Context, _key: PodShape, shape: PodShape
     ) -> dict[tuple[str, PodShape], tuple[str, ...]]:
-        if not self._closed.has_policies(ctx):
+        if not self.closed.has_policies(ctx):
             return {}
         pod = ctx.ask(self._given.endpoints.pod, shape)
         return {(entry.service, shape): pod.policies for entry in pod.services if entry.ports}
 
     def _perhaps(self, ctx: Context, info: ServiceInfo) -> list[_Policy]:
         """Return the policies that would select a Pod of a service if it had further labels."""
-        groups = self._groups.perhaps(ctx, info.object.namespace, info.selector) or ()
-        members = (each for group in groups for each in ctx.find(self._groups.members, group.place))
+        groups = self.groups.perhaps(ctx, info.object.namespace, info.selector) or ()
+        members = (each for group in groups for each in ctx.find(self.groups.members, group.place))
         return self._named(ctx, (each.object.partition("/")[2] for each in members if each.rules))
 
     def _named(self, ctx: Context, names: Iterable[str]) -> list[_Policy]:

@@ -75,7 +75,6 @@ class Obstacles:
             engine.derive_many("diagnostics of obstacles", self.table, _problems),
             engine.derive_many("undeclared target ports", scoped, self._undeclared_ports),
             *refusals.diagnostics,
-            summaries.closed_pods.diagnostics,
         )
 
     def _all(self, ctx: Context, _key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:

@@ -5,14 +5,13 @@ other Pod is read again (decision D3).
 """
 
 from collections.abc import Iterable, Sequence
+from typing import Any
 
 from msgspec.structs import replace
 
-from peerd.derive.differences.groups import Groups
-from peerd.derive.differences.pod_rules import PodPolicies
+from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
-from peerd.derive.exports.closed_pods import ClosedPods
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.outside_endpoints import OutsideEndpoints
 from peerd.derive.exports.pod_groups import LocalPodGroups
@@ -21,13 +20,12 @@ from peerd.derive.exports.relays import Relays, admitted_clusters
 from peerd.derive.exports.routed_pods import RoutedPods
 from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
-from peerd.derive.incremental.engine import Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.network.ends import Ends
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
 from peerd.model.address import GatewayAddress, NamespacedHostname, Workload
@@ -79,9 +77,19 @@ def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[CapacityKey, i
 
 
 class Summaries:
-    """FederatedService records under `<namespace>/<name>`. Peers do not get those of narrow names."""
+    """FederatedService records under `<namespace>/<name>`. Peers do not get those of narrow names.
 
-    def __init__(self, engine: Engine, given: GivenWorkloads, audiences: Audiences, bridges: Bridges) -> None:
+    *closed* has the services that no other cluster may call.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        audiences: Audiences,
+        bridges: Bridges,
+        closed: Collection[str, Any],
+    ) -> None:
         self._sidecar_port = given.info.sidecar_port
         self.audiences = audiences
         self.ownership = given.ownership
@@ -89,9 +97,7 @@ class Summaries:
         self.groups = LocalPodGroups(engine, given)
         self.outside = OutsideEndpoints(engine, given)
         self.behind_waypoints = WaypointEndpoints(engine, given)
-        self.ends, self.policy_groups = Ends(engine, given), Groups(engine, given)
-        self.closed_pods = ClosedPods(engine, given, self.ends, self.services_of_waypoints)
-        self.pod_policies = PodPolicies(engine, given, self.policy_groups, self.closed_pods)
+        self._closed = closed
         self._mesh = given.mesh
         self._kinds = given.kinds
         self.keeps_own_ports = given.kinds.keeps_own_ports
@@ -134,7 +140,7 @@ class Summaries:
                 self.routed.table,
                 self._services,
                 self.groups.announced,
-                self.closed_pods.table,
+                closed,
             ),
         )
 
@@ -202,7 +208,7 @@ class Summaries:
         if audience and (scoped.waypoint or not told.enforced.allows_gaps):
             told = replace(told, restricted=True, admitted_clusters=admitted_clusters(audience))
         hosts = tuple(sorted({definition.host, local_host, *scoped.aliases, *told.closed}))
-        if ctx.same(self.closed_pods.table) is not None:
+        if ctx.same(self._closed) is not None:
             return replace(told, closed=hosts)
         if not scoped.waypoint:
             return told
@@ -343,11 +349,16 @@ class Summaries:
         return [key for waypoint in waypoints_of(info) for key in self.waypoint_services(ctx, waypoint)]
 
     def waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
-        match waypoint.destination:
-            case NamespacedHostname(namespace, hostname):
-                return (f"{namespace}/{hostname}",)
-            case address:
-                return tuple(service.key for service in ctx.find(self._global_services.by_address, address))
+        return waypoint_services(ctx, self._global_services, waypoint)
+
+
+def waypoint_services(ctx: Context, names: GlobalServices, waypoint: GatewayAddress) -> tuple[str, ...]:
+    """Return the `<namespace>/<host>` of a waypoint's Services."""
+    match waypoint.destination:
+        case NamespacedHostname(namespace, hostname):
+            return (f"{namespace}/{hostname}",)
+        case address:
+            return tuple(service.key for service in ctx.find(names.by_address, address))
 
 
 def waypoints_of(info: ServiceInfo) -> tuple[GatewayAddress, ...]:

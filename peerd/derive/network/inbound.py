@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from itertools import islice
 
-from peerd.derive.exports import closed_pods
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -11,6 +10,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.network.closed_pods import FIELD, ClosedPods
 from peerd.derive.network.ends import OTHER_CLUSTERS, Ends
 from peerd.derive.network.openings import find_openings
 from peerd.derive.network.rules import Drop, End
@@ -18,8 +18,6 @@ from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.network_policies import NetworkPolicyProblem
-
-FIELD = closed_pods.FIELD
 
 
 def waypoint_pods(ctx: Context, ends: Ends, exports: Summaries, info: ServiceInfo) -> list[End]:
@@ -67,13 +65,13 @@ class InboundDrops:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        ends: Ends,
+        closed: ClosedPods,
         exports: Summaries,
         grants: Collection[str, tuple[int, ...]] | None,
     ) -> None:
         """*grants* has the services whose Pods the waypoints of peers may call past our own waypoint."""
-        self._ends, self._exports, self._grants = ends, exports, grants
-        self._flat = exports.closed_pods.flat
+        self._ends, self._exports, self._grants = closed.ends, exports, grants
+        self._flat = closed.flat
         self.table = engine.derive("dropped calls of peers", given.global_services.scoped, self._check)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:

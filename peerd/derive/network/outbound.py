@@ -22,8 +22,9 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.network.closed_pods import FIELD
 from peerd.derive.network.ends import Ends, connections_to_gateways, peer_pod
-from peerd.derive.network.inbound import FIELD, waypoint_pods
+from peerd.derive.network.inbound import waypoint_pods
 from peerd.derive.network.naming_policies import NamingPolicies
 from peerd.derive.network.openings import Opening, find_openings
 from peerd.derive.network.peer_pods import PeerPodAddresses

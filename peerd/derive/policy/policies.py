@@ -6,10 +6,11 @@ authorization.py converts one AuthorizationPolicy, and peer_authentication.py co
 from collections.abc import Iterable, Iterator, Mapping
 
 from peerd.derive import labels
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Selection, SelectorIndex
 from peerd.derive.local.mesh import ONLY, MeshFacts
+from peerd.derive.local.services import ServiceInfo
 from peerd.derive.policy.authorization import convert_policy
 from peerd.derive.policy.istiod_gaps import IstiodGaps
 from peerd.derive.policy.peer_authentication import (
@@ -46,7 +47,14 @@ class PolicyInfo(Record, frozen=True):
 class Policies:
     """All policies by resource name, and which of them a workload lists."""
 
-    def __init__(self, engine: Engine, given: GivenNames, *, links: Collection[str, Gateway]) -> None:
+    def __init__(
+        self,
+        engine: Engine,
+        given: Given,
+        services: Collection[str, ServiceInfo],
+        *,
+        links: Collection[str, Gateway],
+    ) -> None:
         self._given = given
         self._mesh = given.mesh
         self._links = engine.index(
@@ -76,7 +84,7 @@ class Policies:
         everywhere = engine.index("all peer authentications", self._admitted, lambda _key, _policy: (ONLY,))
         derived = engine.derive("converted peer authentications", self._admitted, self._authentication)
         self._services = (
-            ServicePolicies(engine, given, self._convert) if given.settings.lacks_istiod else None
+            ServicePolicies(engine, given, services, self._convert) if given.settings.lacks_istiod else None
         )
         self.wire = engine.union(
             "wire policies",

@@ -11,16 +11,16 @@ from itertools import islice, product
 
 from msgspec.structs import asdict, replace
 
-from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels, SelectorIndex
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
-from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.policy.targets import GATEWAY, GATEWAY_CLASS, WAYPOINT_CLASS, Place, places_of
 from peerd.derive.problems import keyed, some_of
 from peerd.limits import COMPARED_RULES, hit
 from peerd.model.authorization import Action, Authorization, Clause, Match, PolicyScope, Rule
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.generated import GENERATED_PREFIX
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.problems.policies import PolicyProblem
 from peerd.model.record import Record
@@ -55,12 +55,16 @@ class ServicePolicies:
     """`table` is keyed like `hostnames.table`. `applied` has the targets whose policies it enforces."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, convert: Callable[[Context, AuthorizationPolicy], Converted]
+        self,
+        engine: Engine,
+        given: Given,
+        services: Collection[str, ServiceInfo],
+        convert: Callable[[Context, AuthorizationPolicy], Converted],
     ) -> None:
         self._given, self._convert = given, convert
         self._targeting = engine.derive("policies with targets", given.inputs.authorizations, self._read)
         self._by_place = engine.index("these policies by target", self._targeting, lambda _k, to: to.places)
-        services = engine.while_any(self._targeting, given.hostnames.table)
+        services = engine.while_any(self._targeting, services)
         self.table = engine.derive("policies of services at ztunnels", services, self._of_service)
         self.wire = engine.derive_many(
             "sent policies of services", self.table, lambda _c, _k, to: {to.policy.resource_name: to.policy}
@@ -92,10 +96,14 @@ class ServicePolicies:
         """Yield the targets whose policies a waypoint would apply to a service, by any of its names."""
         given, namespace, name = self._given, info.object.namespace, info.object.name
         yield Place(info.source, namespace, name)
-        yield Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
-        metadata = given.global_services.protections.metadata_of(ctx, info)
-        if waypoint := given.waypoints.named(ctx, namespace, metadata.labels if metadata else {}):
-            yield Place(GATEWAY, *waypoint.split("/", 1))
+        yield Place(SERVICE_ENTRY, namespace, f"{GENERATED_PREFIX}{namespace}.{name}")  # of its global name
+        inputs, key = given.inputs, str(info.object)
+        own = (
+            ctx.get(inputs.services, key) if info.source == SERVICE else ctx.get(inputs.service_entries, key)
+        )
+        if waypoint := given.waypoints.named(ctx, namespace, own.metadata.labels if own else {}):
+            home, _, gateway = waypoint.partition("/")
+            yield Place(GATEWAY, home, gateway)
             yield Place(GATEWAY_CLASS, given.mesh.of(ctx).config.root_namespace, WAYPOINT_CLASS)
 
     def _of_service(self, ctx: Context, _key: str, info: ServiceInfo) -> ServicePolicy | None:

@@ -14,6 +14,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -82,16 +83,17 @@ class Routing(OwnPods):
         blocked: Collection[ImportKey, bool],
         dangers: Collection[ImportKey, NamedDangers],
         preferences: Preferences,
+        pod_policies: PodPolicies,
     ) -> None:
         is_addon, self._cluster = given.settings.mode.has_istiod, given.settings.cluster_id
         self._names = names = given.global_services
         self._steering, self._mixed, self._preferences = steering, mixed, preferences
-        self.waypoints = PeerWaypoints(engine, given, exports, steering) if is_addon else None
+        self.waypoints = PeerWaypoints(engine, given, exports, steering, pod_policies) if is_addon else None
         self.backends = Backends(
             engine,
             given,
             waypoints=self.waypoints,
-            pod_policies=exports.pod_policies,
+            pod_policies=pod_policies,
             blocked=blocked,
             dangers=dangers,
             merged=mixed.merged,

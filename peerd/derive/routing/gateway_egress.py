@@ -16,9 +16,9 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
+from peerd.derive.network.closed_pods import FIELD
 from peerd.derive.network.egress_reach import EgressReach, Reach, combined
 from peerd.derive.network.ends import Group
-from peerd.derive.network.inbound import FIELD
 from peerd.derive.network.rules import Direction, restricts
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.mixed_names import MixingObstacle, MixingRequest

@@ -34,7 +34,7 @@ class HopRoutes:
         self._names = given.global_services
         self._routing = tables.routing
         self._steering = steering
-        self._exports, self._pod_policies = tables.exports.table, tables.exports.pod_policies
+        self._exports, self._pod_policies = tables.exports.table, tables.pod_policies
         self._services = services
         self._endpoints = engine.index("endpoints behind the hop", workloads, _names_behind_hop)
         imported = tables.hop.names

@@ -34,10 +34,10 @@ class IstiodHopRoutes:
         self._names = given.global_services
         self._targets = tables.hop
         self._routing = tables.routing
-        self._exports, self._pod_policies = tables.exports.table, tables.exports.pod_policies
+        self._exports, self._pod_policies = tables.exports.table, tables.pod_policies
         self._steering = tables.steering.table
         self._assignments = assignments
-        self._past, self._closed_pods = tables.past, tables.exports.closed_pods.table
+        self._past, self._closed_pods = tables.past, tables.pod_policies.closed.table
         joined = (self._steering, assignments)
         self.table = engine.derive_many("routes of the hop", tables.hop.names, self._routes, joined=joined)
 

@@ -15,6 +15,7 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -33,8 +34,14 @@ class PeerWaypoints:
     """Judges the waypoints of peers against the local ones. A *key* is an ordinary name's resource name."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, exports: Summaries, steering: Collection[str, SteeringPolicy]
+        self,
+        engine: Engine,
+        given: GivenNames,
+        exports: Summaries,
+        steering: Collection[str, SteeringPolicy],
+        pods: PodPolicies,
     ) -> None:
+        self._pods = pods
         self._given, self._settings = given, given.settings
         self._hostnames = given.hostnames.table
         self._names = names = given.global_services
@@ -206,9 +213,7 @@ class PeerWaypoints:
         named, imported = ctx.get(self._names.taken_over, key), ctx.get(self._names.offers, key)
         if named is None or named.key != info.key or imported is None:
             return False
-        if imported.service.protection.closed_ports or self._exports.pod_policies.are_missing(
-            ctx, imported, info.key
-        ):
+        if imported.service.protection.closed_ports or self._pods.are_missing(ctx, imported, info.key):
             return False
         own = ctx.get(self._names.protections.table, info.key)
         return own is None or not own.digest or own.allows_gaps or imported.replaces_waypoint

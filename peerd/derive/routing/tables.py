@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from peerd.derive.attachments.ingresses import Ingresses
+from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.past_waypoints import PastWaypoints
 from peerd.derive.exports.summaries import Summaries
@@ -34,13 +35,15 @@ class RoutingTables:
         exports: Summaries,
         hop: HopUpstreams,
         istiod_has_ours: Callable[[Context, str], bool],
+        *,
+        pod_policies: PodPolicies,
     ) -> None:
-        self.exports, self.hop = exports, hop
+        self.exports, self.hop, self.pod_policies = exports, hop, pod_policies
         self.for_machines = given.endpoints.outside.services(
             engine, given.global_services.wire, exports.table
         )
         self.steering = SteeringPolicies(engine, given)
-        ends = exports.ends
+        ends = pod_policies.closed.ends
         self.ingresses = Ingresses(engine, given, given.global_services.traffic)
         self.ends, self.mixed = ends, MixedNames(engine, given, self.steering.table)
         self.outbound = OutboundDrops(engine, given, ends, exports=exports, hop=hop, ingresses=self.ingresses)
@@ -64,6 +67,7 @@ class RoutingTables:
             blocked=self.outbound.blocked,
             dangers=dangers.table,
             preferences=self.preferences,
+            pod_policies=pod_policies,
         )
         calling_back = grants = None
         if given.settings.mode.has_istiod:
@@ -72,10 +76,8 @@ class RoutingTables:
                 engine, given, exports, hop.links.table, mixed=self.mixed.table, walled=walled
             )
             calling_back, grants = self.past.last_callers, self.past.grants
-        self.inbound = InboundDrops(engine, given, ends, exports, grants)
-        self.conflicts = PolicyConflicts(
-            engine, given.global_services, grants, exports.pod_policies, routing.routes
-        )
+        self.inbound = InboundDrops(engine, given, pod_policies.closed, exports, grants)
+        self.conflicts = PolicyConflicts(engine, given.global_services, grants, pod_policies, routing.routes)
         self.stand_ins = stand_ins = StandIns(engine, given, routing, self.for_machines, calling_back)
         self.remote = RemoteEndpoints(engine, given, routing=routing, stand_ins=stand_ins, hop=hop.links)
         self.override_routes = override_routes(engine, given.global_services, stand_ins.routes)

@@ -10,7 +10,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.gateways.own_gateway import GatewayFault
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.network.inbound import FIELD
+from peerd.derive.network.closed_pods import FIELD
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing_reports.backends import SubsetStatus
 from peerd.derive.subsets.obstacles import routes_to_subsets

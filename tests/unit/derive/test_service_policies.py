@@ -4,7 +4,7 @@ import pytest
 
 from peerd.limits import COMPARED_RULES
 from peerd.model.mode import RunMode
-from tests.support.builders.attached import TO_CLASS, TO_SERVICE, TO_WAYPOINT, waypoint
+from tests.support.builders.attached import TO_CLASS, TO_ENTRY, TO_SERVICE, TO_WAYPOINT, waypoint
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
 from tests.support.rigs.clusters import Cluster, gone, pod, put_all, service, system
 from tests.support.rigs.compared import policy
@@ -82,6 +82,7 @@ CASES = {  # who is refused on the ports 8080, 8081 and 9090
         STRANGERS,
         {"lab", ""},
     ),
+    "its global name": ([deny(of("lab"), targetRefs=[TO_ENTRY])], LAB, LAB, NOBODY),
     "a missing waypoint": ([BOUND, deny(of("lab"), targetRefs=[TO_WAYPOINT])], LAB, LAB, NOBODY),
     "its class": (
         [BOUND, deny(of("lab"), targetRefs=[TO_CLASS], namespace="istio-system")],

@@ -4,12 +4,14 @@ A NetworkPolicy that admits the gateway admits every caller behind it. So it mus
 admit all namespaces anyway. An AuthorizationPolicy with `ipBlocks` sees only the gateway's address.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_network
 from itertools import islice
+from typing import Any
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.exports.summaries import waypoint_services, waypoints_of
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -35,21 +37,16 @@ FIELD = "(NetworkPolicies)"
 class ClosedPods:
     """`table` has each closed service with its problems, under `<namespace>/<name>`.
 
-    There is no problem here if a policy drops the calls, because network/inbound.py reports that.
+    There is no problem here if a policy drops the calls, because inbound.py reports that.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenWorkloads,
-        ends: Ends,
-        waypoints: Callable[[Context, ServiceInfo], list[str]],
-    ) -> None:
-        self._given, self._ends, self._waypoints = given, ends, waypoints
+    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
+        self._given = given
+        self.ends = ends = Ends(engine, given)
         self._addresses = AllowedAddresses(engine, given.policies.wire, given.inputs.pods)
         peers = engine.index("all peers as ends", ends.peers, lambda _key, _peer: (ONLY,))
         self.flat = engine.derive("Pods of peers on our network", peers, _flat_peers)
-        policies = given.inputs.authorizations, given.inputs.network_policies
+        policies: list[Collection[str, Any]] = [given.inputs.authorizations, given.inputs.network_policies]
         self._has_any = engine.distinct("whether a policy can refuse calls", policies, lambda _: [ONLY])
         self._has_any.common = True  # every shared service and import reads it
         self.table = engine.derive("services that policies close", given.global_services.scoped, self._check)
@@ -99,7 +96,7 @@ class ClosedPods:
         return tuple(problems)
 
     def _gateways(self, ctx: Context) -> list[End]:
-        return [gateway for gateway, _ in self._ends.gateways(ctx)]
+        return [gateway for gateway, _ in self.ends.gateways(ctx)]
 
     def _direct_callers(self, ctx: Context, info: ServiceInfo) -> Sequence[End]:
         """Return the Pods of all peers, if none of them calls a service through our gateway."""
@@ -108,11 +105,13 @@ class ClosedPods:
 
     def _entered(self, ctx: Context, info: ServiceInfo) -> list[End]:
         """Return the Pods at which the calls of peers arrive: those of the waypoint, or else the own."""
-        ends = self._ends
+        ends = self.ends
         if not ends.has_policies(ctx):
             return []
         if info.service.has_waypoint:
-            groups = [group for each in self._waypoints(ctx, info) for group in ends.of_service(ctx, each)]
+            names = self._given.global_services
+            services = (key for each in waypoints_of(info) for key in waypoint_services(ctx, names, each))
+            groups = [group for key in services for group in ends.of_service(ctx, key)]
             return [ends.of_group(ctx, group) for group in groups]
         return [
             ends.of_group(ctx, group)
@@ -123,11 +122,11 @@ class ClosedPods:
         ]
 
     def _isolating(self, ctx: Context, pods: End) -> tuple[NetworkPolicy, ...]:
-        policies = self._ends.policies_of(ctx, pods)
+        policies = self.ends.policies_of(ctx, pods)
         return tuple(each for each in policies if selects(each, Direction.INGRESS, pods))
 
     def _is_dropped(self, ctx: Context, source: End, pods: End) -> bool:
-        return any(each.direction is Direction.INGRESS for each in self._ends.drops(ctx, source, pods))
+        return any(each.direction is Direction.INGRESS for each in self.ends.drops(ctx, source, pods))
 
     def _without_consent(self, ctx: Context, info: ServiceInfo, gateways: Sequence[End]) -> Iterator[Drop]:
         """Yield the connections that a NetworkPolicy must name before peers may call a service."""
