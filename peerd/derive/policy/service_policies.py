@@ -96,7 +96,7 @@ class ServicePolicies:
         """Yield the targets whose policies a waypoint would apply to a service, by any of its names."""
         given, namespace, name = self._given, info.object.namespace, info.object.name
         yield Place(info.source, namespace, name)
-        yield Place(SERVICE_ENTRY, namespace, f"{GENERATED_PREFIX}{namespace}.{name}")  # of its global name
+        yield Place(SERVICE_ENTRY, namespace, f"{GENERATED_PREFIX}.{namespace}.{name}")  # of its global name
         inputs, key = given.inputs, str(info.object)
         own = (
             ctx.get(inputs.services, key) if info.source == SERVICE else ctx.get(inputs.service_entries, key)
