@@ -68,6 +68,7 @@ class Served(Record, frozen=True, rename="camel"):
     policies: tuple[bytes, ...] = ()
     shares: tuple[Share, ...] = ()
     steered_by: str = ""  # the cluster whose annotations set the shares
+    steered_with: str = ""  # these annotations, each with its object
     importers: tuple[str, ...] = (EVERYBODY,)  # who may call this cluster at all
     links: tuple[LinkStatus, ...] = ()
     problems: tuple[Diagnostic, ...] = ()

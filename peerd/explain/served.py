@@ -79,6 +79,7 @@ def collect(
         ),
         root_namespace=names.root_namespace,
         steered_by="" if served is None else served.steered_by,
+        steered_with="" if served is None else served.steered_with,
         problems=tuple(problem for problem in cluster.problems if problem.object in objects),
         exported_to=None if served is None else served.exported_to,
         refused_waypoints=() if service is None else names.refused_waypoints(service),

@@ -19,6 +19,7 @@ class CallState(StrEnum):
     NO_PATH = "no-path"  # ready Pods exist, but calls do not reach them
     NOT_READY = "not-ready"  # Pods exist, but none is ready
     LOSSY = "lossy"  # calls stay on a path that loses packets, so some are slow or fail
+    SOME_FAIL = "some-fail"  # a called peer is known to fail some calls, such as those to one port
     NO_ENDPOINTS = "no-endpoints"  # no Pod exists, which may be on purpose
     MOVED = "moved"
     CLOSED = "closed"  # calls by this name would skip a policy
@@ -34,6 +35,7 @@ _FAILURES: dict[CallState, Problem[str, str]] = {
     CallState.NO_PATH: CheckProblem.CallsHaveNoPath,
     CallState.NOT_READY: CheckProblem.CallsHaveNoReadyPod,
     CallState.LOSSY: CheckProblem.CallsLosePackets,
+    CallState.SOME_FAIL: CheckProblem.CallsHaveNoPath,
     CallState.NO_ENDPOINTS: CheckProblem.CallsHaveNoEndpoint,
 }
 TROUBLES = (*_FAILURES, CallState.MOVED)
@@ -86,6 +88,8 @@ class CallStatus(Record, frozen=True):
             works = f"the calls, which go to {', '.join(self.called)}" if self.called else ""
         else:
             found = _FAILURES[self.state](where, "", hosts, self.fix)
+        if self.state is CallState.SOME_FAIL:
+            found = replace(found, message=f"some {found.message}")
         since = f"{datetime.fromtimestamp(self.since, UTC):%Y-%m-%dT%H:%M:%SZ}" if self.since else ""
         found = replace(found, state=self.state, reason=self.cause, since=since, works=works)
         return found.as_warning() if self.expected else found

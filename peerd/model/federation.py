@@ -237,6 +237,7 @@ class FederatedName(Record, frozen=True):
     unready: tuple[str, ...] = ()  # the idle clusters that have Pods, ours too
     has_sidecars: bool = False  # an idle peer has ready Pods with a sidecar, which some callers reach
     losses: Losses | None = None  # derivation leaves None; peerd/publish/call_watch.py knows the past
+    steered_with: str = ""  # the annotations of `steered_by`, each with its object
 
     @property
     def has_moved(self) -> bool:
@@ -285,6 +286,7 @@ class ServedName(Record, frozen=True):
     not_compared: tuple[NotCompared, ...] = ()
     trouble: CallStatus | None = None  # None while the state is `ok`
     subsets: dict[str, tuple[str, ...]] = {}  # the routed ones, each with the clusters that could serve it
+    steered_with: str = ""  # the annotations of `steered_by`, each with its object
 
 
 class DataPlaneAddress(Record, frozen=True):

@@ -24,6 +24,7 @@ from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
 from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.process import ProcessProblem
+from peerd.model.problems.routing import SteeringProblem
 from peerd.model.problems.waypoints import ClosedProblem, RefusedProblem
 from peerd.model.routing import LOSSY, REFUSALS, Effect, Reason
 from peerd.model.service_details import DETAILS, Importers, ServiceDetails
@@ -56,12 +57,13 @@ _REASON_OF_STATE = {
     CallState.NOT_READY: "NoEndpoints",
     CallState.NO_ENDPOINTS: "NoEndpoints",
     CallState.LOSSY: LOSSY,
+    CallState.SOME_FAIL: CALLS_FAIL,
     CallState.MOVED: MOVED,
     CallState.OK: AS_USUAL,
     CallState.CLOSED: CLOSED,
 }
 # The first that any name has is shown.
-_ROUTED_REASONS = (NO_WAY, "NoEndpoints", BACKEND_CUT_OFF, LOSSY, MOVED, AS_USUAL, CLOSED)
+_ROUTED_REASONS = (NO_WAY, "NoEndpoints", BACKEND_CUT_OFF, LOSSY, CALLS_FAIL, MOVED, AS_USUAL, CLOSED)
 _WITHOUT_PODS = {"OnlyElsewhere", "NoEndpoints", ReachProblem.PeersLeftOut.reason}  # reasons of Reachable
 _FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY, Reason.LOSSY}
 _MARKED = REFUSALS | CLOSING | _FAULTS
@@ -69,6 +71,7 @@ _DROPPED_BY = {
     NetworkPolicyProblem.NetworkPolicyFailsCalls.code: "NetworkPolicy",
     AddonProblem.GatewayReplicaFailsCalls.code: "OwnGateway",
 }
+_BEFORE_STEERING = {AddonProblem.DistributionBeforeSteering.code, SteeringProblem.WeightsAreRounded.code}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",
@@ -113,7 +116,7 @@ def service_conditions(
             or _with_window_hint(_with_export_to(_reachable(names, routed), importers), names),
         ]
     if routed is not None:
-        conditions.append(_with_failures(routed, diagnostics))
+        conditions.append(_with_failures(_with_lost_weights(routed, names, diagnostics), diagnostics))
     if refused := [each for each in diagnostics if condition_of(each) == TAKEOVER]:
         conditions.append(false(TAKEOVER, "Refused", _text(refused)))
     if left_open := [each for each in diagnostics if each.code == ProcessProblem.NameStillOpen.code]:
@@ -279,7 +282,7 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     if dict(name.losses or ()).keys() - {each.cluster for each in name.unusual}:
         causes.insert(0, f"this cluster {Reason.NO_ENDPOINTS.text}")  # only then does it lack a route
     if name.steered_by:
-        causes.append(f"the annotations in cluster {name.steered_by} decide")
+        causes.append(f"the annotations in cluster {name.steered_by} decide: {name.steered_with}")
     if reason == NO_WAY:
         rest = [f"they still go to {called}, because nothing else is left"] if called else []
         return false(
@@ -313,9 +316,23 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     routed = _with_backends(
         name, reason, [f"calls to {name.host} go to {called}", *causes, *name.routes.other_shares]
     )
-    in_use = (to for other in names if other is name or other.steered_by for to in other.unusual)
-    fails = routed.status == "True" and any(each.is_fault for to in in_use for each in to.route.failing)
+    in_use = (other for other in names if other is name or other.steered_by)
+    fails = routed.status == "True" and CallState.SOME_FAIL in map(state_of, in_use)
     return false(ROUTED, CALLS_FAIL, routed.message) if fails else routed
+
+
+def _with_lost_weights(
+    routed: Condition, names: Sequence[FederatedName], diagnostics: Iterable[Diagnostic]
+) -> Condition:
+    """Add the problem because of which a steered name leaves out a peer that should get calls."""
+    causes = sorted(each for each in diagnostics if each.code in _BEFORE_STEERING)
+    if not causes or not any(
+        to.route.reason in {Reason.FARTHER, Reason.SMALL_SHARE}
+        for name in names
+        for to in (name.unusual if name.steered_by else ())
+    ):
+        return routed
+    return msgspec.structs.replace(routed, message=f"{routed.message}; but {causes[0].message}")
 
 
 def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
@@ -340,7 +357,8 @@ def _by_routes(name: FederatedName) -> Condition:
     if name.routes.cut_off:
         return false(ROUTED, BACKEND_CUT_OFF, name.routes.cut_off)
     text = f"calls to {name.host} go to the backends of {name.routes.diverted_by}"
-    return _with_backends(name, _routed_reason(name), [text])
+    routed = _with_backends(name, _routed_reason(name), [text])
+    return false(ROUTED, CALLS_FAIL, routed.message) if routed.reason == CALLS_FAIL else routed
 
 
 def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Condition:

@@ -48,6 +48,10 @@ _PORTS, _IDENTITIES = attrgetter("ports"), attrgetter("identities")
 _FAMILY, _STEERING = attrgetter("ip_family"), attrgetter("steering")
 _CREATED, _PEER = attrgetter("created"), attrgetter("peer")
 _CLUSTERSET = f".{DOMAIN}"
+_DISTRIBUTION_FIELD, _NO_DISTRIBUTION = "spec.trafficDistribution", "no traffic distribution"
+_OWN_COUNTS = (
+    "use the same value in all clusters; a Service's value counts for the callers in its own cluster"
+)
 
 
 def is_distribution(distribution: str) -> bool:
@@ -208,6 +212,9 @@ def _conflicts(
             _differing(definitions, value, describe, expected),
             key=lambda other: (oldest_first(other[0].created), other[0].cluster, other[0].peer),
         )
+        if others and field == _DISTRIBUTION_FIELD:  # tell what the Services have, and not the default
+            others = [(each, each.distribution or _NO_DISTRIBUTION) for each, _ in others]
+            expected = oldest.distribution or _NO_DISTRIBUTION
         if others:
             differing = ", ".join(f"{text} in cluster {definition.cluster}" for definition, text in others)
             problem = ConflictProblem.DefinitionsDiffer(
@@ -218,6 +225,9 @@ def _conflicts(
                 oldest.cluster,
                 differing,
             )
+            is_ordinary = own.host.startswith(f"{own.name}.{own.namespace}.svc.") and not exported
+            if field == _DISTRIBUTION_FIELD and is_ordinary:
+                problem = msgspec.structs.replace(problem, fix=_OWN_COUNTS)
             # KEP-1645 calls any difference between the ports of ServiceExports a conflict.
             if value is not _PORTS or exported or not _ports_add_up(definitions):
                 yield problem
@@ -274,7 +284,7 @@ def _describe_ports(definition: Definition) -> str:
 _MUST_AGREE: tuple[tuple[str, Callable[[Definition], object], Callable[[Definition], str]], ...] = (
     ("spec.ports", _PORTS, _describe_ports),
     (
-        "spec.trafficDistribution",
+        _DISTRIBUTION_FIELD,
         attrgetter("distribution"),
         # One sharing label spells out the default and the other does not, which is no conflict.
         lambda definition: definition.distribution or "PreferNetwork",

@@ -198,7 +198,9 @@ def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> CallShare:
     is_rounded_away = peer.has_room and peer.pods and not peer.weight and name.local_endpoints
     if is_rounded_away and peer.route.reason is Reason.DRAINED:
         return CallShare(Reason.DRAINED, 0, part=0)
-    return CallShare(Reason.SMALL_SHARE if is_rounded_away and peer.route.part else Reason.LEFT_OUT, 0)
+    # If proxies prefer near endpoints, no weight would help a peer behind a gateway.
+    reason = Reason.FARTHER if name.preference.levels and not peer.is_direct else Reason.SMALL_SHARE
+    return CallShare(reason if is_rounded_away and peer.route.part else Reason.LEFT_OUT, 0)
 
 
 def _mark_unsynced_mirrors(

@@ -16,6 +16,7 @@ class SteeringPlan(Record, frozen=True):
     weighted: bool  # as in `Shares`
     standbys: frozenset[str]  # the peers that are next in line, if all these clusters are behind gateways
     after_local: frozenset[str]  # the peers that are next in line, if we alone get calls
+    source: str = ""  # as in `SteeringPolicy`
 
     @property
     def parts(self) -> dict[str, float]:
@@ -49,4 +50,5 @@ def plan_of(
         result.weighted,
         standbys=result.next_in_line if all(link in behind_gateways for link in routes) else frozenset(),
         after_local=result.next_in_line if result.parts.get(OWN_CLUSTER) == 1 else frozenset(),
+        source=policy.source,
     )

@@ -3,8 +3,9 @@
 docs/apps/steering.md describes the annotations: `weights`, `failover`, `min-ready` and `allow-steering`.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -16,7 +17,7 @@ from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import PeerView
-from peerd.model.key import BareMetadata, Metadata
+from peerd.model.key import BareMetadata, Key, Metadata
 from peerd.model.keys import ALLOW_STEERING, FAILOVER, MIN_READY, WEIGHTS, relevant
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
@@ -35,6 +36,7 @@ class SteeringPolicy(Record, frozen=True):
     steering: Steering
     author: str  # the cluster that has the annotations
     binds_us: bool = True  # they may take calls from our ready Pods
+    source: str = ""  # the keys and their objects, as the status names them
 
 
 class _SteeredObject(BareMetadata, frozen=True):
@@ -125,9 +127,10 @@ class SteeringPolicies:
             return None  # it leads to one cluster
         ours = ctx.get(self._of_objects, service), ctx.get(self._of_namespaces, namespace)
         if steering := read_steering(*ours):
-            return SteeringPolicy(
-                key, service, self._with_author(ctx, steering, self._cluster), self._cluster
-            )
+            places = zip(ours, (service, namespace), strict=True)
+            source = _source(steering, [(f"{each.kind} {name}", each) for each, name in places if each])
+            steering = self._with_author(ctx, steering, self._cluster)
+            return SteeringPolicy(key, service, steering, self._cluster, source=source)
         allowed = ALLOW_STEERING.read(*ours)
         offers = [
             ((permission != "true", oldest_first(each.created), each.cluster), each.steering)
@@ -137,7 +140,9 @@ class SteeringPolicies:
         if not offers:
             return None
         (is_limited, _, author), steering = min(offers, key=lambda offer: offer[0])
-        return SteeringPolicy(key, service, self._with_author(ctx, steering, author), author, not is_limited)
+        source = f"{', '.join(to.name for to in _keys_of(steering))} on its Service or Namespace"
+        steering = self._with_author(ctx, steering, author)
+        return SteeringPolicy(key, service, steering, author, not is_limited, source)
 
     def _with_author(self, ctx: Context, steering: Steering, author: str) -> Steering:
         """Give the weights of unlinked clusters to the *author* of the annotation, if that does not name it.
@@ -221,3 +226,15 @@ def _cluster_of_link(_key: str, link: Gateway) -> Iterable[tuple[str, int]]:
 def _cluster_of_peer(_key: str, view: PeerView) -> Iterable[tuple[str, int]]:
     """Return the cluster id that a connected peer reports, with the count 1."""
     return () if view.info is None else ((view.info.cluster, 1),)
+
+
+def _keys_of(steering: Steering) -> list[Key[Any]]:
+    return [key for key, text in zip((FAILOVER, WEIGHTS, MIN_READY), steering.texts, strict=True) if text]
+
+
+def _source(steering: Steering, objects: Sequence[tuple[str, _SteeredObject]]) -> str:
+    """Name each key of *steering* with the first of the *objects* on which it is valid."""
+    keys: dict[str, list[str]] = {}
+    for key in _keys_of(steering):
+        keys.setdefault(next(name for name, each in objects if key.read(each)), []).append(key.name)
+    return " and ".join(f"{', '.join(names)} on {place}" for place, names in keys.items())

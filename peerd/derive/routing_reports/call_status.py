@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.model.call_status import WORKS, CallState, CallStatus
+from peerd.model.dangers import Danger
 from peerd.model.federation import FederatedName
 from peerd.model.printable import some
 from peerd.model.routing import FAULT_FIXES, LOSS_FIX, Effect, Reason
@@ -35,6 +36,8 @@ def state_of(name: FederatedName) -> CallState:
         return CallState.NO_PATH if _faulty(name) else CallState.NO_ENDPOINTS
     if name.lossy:
         return CallState.LOSSY
+    if name.uses_own_endpoints and _failing(name):
+        return CallState.SOME_FAIL
     return CallState.MOVED if name.has_moved and name.uses_own_endpoints else CallState.OK
 
 
@@ -63,6 +66,11 @@ def _having(name: FederatedName, reasons: Collection[Reason]) -> list[str]:
     return [to.cluster for to in name.unusual if to.route.reason in reasons]
 
 
+def _failing(name: FederatedName) -> dict[str, Danger]:
+    """Return the peers that get calls although some of them are known to fail there."""
+    return {to.cluster: each for to in name.unusual for each in to.route.failing if each.is_fault}
+
+
 def _faulty(name: FederatedName) -> list[str]:
     return [to.cluster for to in name.unusual if to.route.effect is not Effect.NONE]
 
@@ -76,8 +84,8 @@ def status_of(cluster: str, name: FederatedName) -> CallStatus:
         cause = name.routes.cut_off or f"no backend of {name.routes.diverted_by} has a ready endpoint"
         fix = "give that backend a ready Pod in a healthy cluster, or change the route"
         return CallStatus(state, cause, fix)
-    if state is CallState.LOSSY:
-        return _on_lossy_path(cluster, name)
+    if state in {CallState.LOSSY, CallState.SOME_FAIL}:
+        return _on_lossy_path(cluster, name) if state is CallState.LOSSY else _despite_dangers(cluster, name)
     if state is CallState.MOVED:
         return _caused_by(state, cluster, name, dict(name.losses) if name.losses else _faulty(name))
     if name.effect is Effect.FAILING:
@@ -96,6 +104,14 @@ def _on_lossy_path(cluster: str, name: FederatedName) -> CallStatus:
         gateway=link,
         called=called_clusters(cluster, name),
     )
+
+
+def _despite_dangers(cluster: str, name: FederatedName) -> CallStatus:
+    dangers = _failing(name)
+    cause = some([f"{peer} fails some calls, because {each.cause}" for peer, each in dangers.items()])
+    first, danger = next(iter(dangers.items()))
+    fix = f"send no calls to {first} until {danger.end}"
+    return CallStatus(CallState.SOME_FAIL, cause, fix, tuple(dangers), called=called_clusters(cluster, name))
 
 
 def _without_endpoints(state: CallState, cluster: str, name: FederatedName) -> CallStatus:

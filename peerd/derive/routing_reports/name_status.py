@@ -117,6 +117,7 @@ class NameStatus:
             unusual=tuple(unusual[: STATUS_NAMES.value]),
             effect=effect_of(routes),
             steered_by="" if plan is None else plan.author,
+            steered_with="" if plan is None else plan.source,
             routes=(self._backends and ctx.same(self._backends)) or _NO_ROUTES,
             lacks_window=own and self._lacks_window(ctx, service),
             rollouts=ctx.find(self._rollouts.running, service)[: STATUS_NAMES.value] if own else (),

@@ -185,6 +185,7 @@ class ServedNames:
             trouble=None if status is WORKS else status,
             subsets=self._subsets.get(key, {}),
             steered_by="" if plan is None else plan.author,
+            steered_with="" if plan is None else plan.source,
             exported_to=None if export is None or export.audience is None else export.audience.names,
             differences=compared.differences,
             not_compared=compared.not_compared,

@@ -122,7 +122,7 @@ def _settings(served: ServedName) -> Content:
         "Clusters disagree": served.conflict,
         "Differences": "; ".join(map(str, served.differences)),
         "Policies not compared": some([str(each) for each in served.not_compared]),
-        "Steered by": served.steered_by and f"the annotations in cluster {served.steered_by}",
+        "Steered by": served.steered_by and f"{served.steered_with} in cluster {served.steered_by}",
         "Exported only to": "" if served.exported_to is None else ", ".join(served.exported_to) or "nobody",
     }
     listed = [(title, name(text)) for title, text in settings.items() if text]

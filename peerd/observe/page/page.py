@@ -23,7 +23,7 @@ from peerd.observe.traffic import MINUTES, Traffic
 from peerd.peering.core.session import PeerState
 
 _FEW = 3  # with more peers, the links between them and their numbers would cover the picture
-_VERBS = {CallState.LOSSY: "lose packets", CallState.MOVED: "have moved"}
+_VERBS = {CallState.LOSSY: "lose packets", CallState.SOME_FAIL: "fail in part", CallState.MOVED: "have moved"}
 _OPENINGS = {
     Level.ERROR: "Something is wrong with ",
     Level.WARNING: "It works, but look at ",

@@ -255,6 +255,7 @@ _WORDS = {
     CallState.NOT_READY: "not ready",
     CallState.NO_ENDPOINTS: "not served",
     CallState.LOSSY: "lossy",
+    CallState.SOME_FAIL: "some fail",
     CallState.MOVED: "moved",
     CallState.CLOSED: "closed",
     CallState.OK: "served",
@@ -277,9 +278,7 @@ def served_name(name: ServedName, problems: Iterable[Diagnostic] = ()) -> tuple[
         text = f"changes in {some(stale)} do not arrive"
         found.append(badge(Level.WARNING, "stale", text, FAULT_FIXES[Reason.STALE]))
     if name.conflict:
-        advice = see(
-            "services", "Make the Services equal in all clusters. Until then the oldest Service wins."
-        )
+        advice = see("services", "Make the Services equal in all clusters.")
         found.append(badge(ConflictProblem.DefinitionsDiffer.severity, "conflict", name.conflict, advice))
     if name.differences:
         text = f"it has {'; '.join(map(str, name.differences))}"

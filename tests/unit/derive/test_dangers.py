@@ -71,6 +71,8 @@ def test_weights_overrule_a_missing_port_wherever_it_is_listed_and_routed_is_fal
     east = app("east", 0, 1, ports, notes(weights="east=10,west=90"))
     mesh = mesh_in(Addon, east, lambda to: app(to, 9, 0, west_has) if to == "west" else [])
     assert (mesh.percent(), state(mesh)) == ({"east": 10, "west": 90}, ("False", "CallsFail"))
+    record = mesh.east.world.served_names.status(f"shop/{ORDINARY}")
+    assert (record.state, record.clusters, record.is_trouble) == ("some-fail", ("west",), True)
 
 
 def test_weights_hold_while_only_the_peers_pods_have_the_first_port():

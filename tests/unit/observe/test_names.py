@@ -43,6 +43,7 @@ def test_a_small_mesh_is_one_page():
         "conflict": "",
         "effect": "none",
         "steered_by": "",
+        "steered_with": "",
         "differences": [],
         "not_compared": [],
         "trouble": None,

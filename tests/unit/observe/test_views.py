@@ -109,7 +109,10 @@ async def test_a_name_shows_each_clusters_share_and_the_hops_of_a_call():
     _, east, west = items(document, "clusters", "tr")
     assert ("25%" in east, "75%" in west) == (True, True)
     assert "the call enters at 198.51.100.20:15008" in str(items(document, "call"))
-    assert "the annotations in cluster east" in document.find(id="settings").text
+    assert (
+        "peering.peerd.io/weights on Service shop/reviews in cluster east"
+        in document.find(id="settings").text
+    )
 
 
 async def test_the_call_of_a_named_pod_is_judged_by_the_policies():
