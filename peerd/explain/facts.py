@@ -69,6 +69,7 @@ class Served(Record, frozen=True, rename="camel"):
     shares: tuple[Share, ...] = ()
     steered_by: str = ""  # the cluster whose annotations set the shares
     steered_with: str = ""  # these annotations, each with its object
+    failure: str = ""  # why some calls to the name fail, by its status record
     importers: tuple[str, ...] = (EVERYBODY,)  # who may call this cluster at all
     links: tuple[LinkStatus, ...] = ()
     problems: tuple[Diagnostic, ...] = ()

@@ -13,6 +13,7 @@ from peerd.explain.records import Records, key_of
 from peerd.model.address import NetworkAddress, Service, Workload, parse_ip
 from peerd.model.authorization import Authorization, PolicyScope
 from peerd.model.resource import ADDRESS, AUTHORIZATION
+from peerd.model.routing import Effect
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
 from peerd.xds.core.collection import Collection
@@ -80,6 +81,7 @@ def collect(
         root_namespace=names.root_namespace,
         steered_by="" if served is None else served.steered_by,
         steered_with="" if served is None else served.steered_with,
+        failure=served.trouble.cause if served and served.trouble and served.effect is Effect.FAILING else "",
         problems=tuple(problem for problem in cluster.problems if problem.object in objects),
         exported_to=None if served is None else served.exported_to,
         refused_waypoints=() if service is None else names.refused_waypoints(service),

@@ -25,6 +25,7 @@ from peerd.operate.overview import BASICS
 from peerd.operate.trees import Tree, conditions, key_of, label
 from peerd.publish.conditions import PROBLEM
 from peerd.publish.service_conditions import (
+    CALLS_FAIL,
     CONFLICT,
     FEDERATED,
     NO_WAY,
@@ -37,7 +38,7 @@ from peerd.publish.service_conditions import (
 from peerd.publish.shared_services import BAD_STATUS, level_of
 
 _WORKS = {
-    CONFLICT: "the service, with the oldest Service's values",
+    CONFLICT: "the service",
     REACHABLE: "",
     ROUTED: "",
     TAKEOVER: "its global name",
@@ -106,10 +107,10 @@ def _service(
     by_type, name = conditions(tree), f"Service/{key_of(tree)}"
     for kind, works in _WORKS.items():
         condition = by_type.get(kind)
-        # The check `calls` reports NO_WAY and LOSSY. If there is REACHABLE, it says more than ROUTED.
+        # The check `calls` reports these reasons. If there is REACHABLE, it says more than ROUTED.
         if (
             condition is None
-            or condition["reason"] in {NO_WAY, LOSSY}
+            or condition["reason"] in {NO_WAY, LOSSY, CALLS_FAIL}
             or (kind == ROUTED and REACHABLE in by_type)
         ):
             continue

@@ -444,7 +444,7 @@ def test_status_and_page_show_shares_and_reasons():
     assert message == (
         f"calls to {HOST} go to this cluster, west; this cluster has fewer ready Pods than min-ready and gets"
         " 45 %; west gets 55 %; north has no weight; the annotations in cluster east decide"
-        ": peering.peerd.io/weights on Service shop/reviews"
+        ": peering.peerd.io/weights, peering.peerd.io/min-ready on Service shop/reviews"
     )
     assert [(each.cluster, each.percent, each.reason) for each in mesh.shown().clusters] == [
         ("east", 45, Reason.FEW_READY),
