@@ -26,7 +26,7 @@ from peerd.model.address import Service
 from peerd.model.dangers import Danger, Proxies, Verdict, unusable_ports
 from peerd.model.federation import PortSet, count_healthy
 from peerd.model.record import Record
-from peerd.model.routing import OWN_CLUSTER, CallShare
+from peerd.model.routing import OWN_CLUSTER, WHOLE, CallShare
 
 _Ports = frozenset[int]
 
@@ -219,7 +219,8 @@ def _main_port(
         return first
     if first not in own.served:
         rivals, ours = [to for to in offers if first in to.served], [port for port in ours if port in common]
-        is_split = own.backend.cluster in weighted and any(to.backend.cluster in weighted for to in rivals)
+        undrained = (to.backend.cluster for to in rivals if to.backend.keeps == WHOLE)  # never rounded away
+        is_split = own.backend.cluster in weighted and any(cluster in weighted for cluster in undrained)
         if not ours or (first in common and not is_split and all(to.served >= {*ours} for to in rivals)):
             return first
     return max(ours, key=lambda port: sum(port in to.served for to in offers))

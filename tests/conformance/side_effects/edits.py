@@ -58,7 +58,8 @@ def _give_port(place: Place, positions: list[int], random: Random) -> bool:
 
 @keeps(1)
 def port_on_one_service(setup: Setup, at: str, random: Random) -> bool:
-    return _add_port([setup.clusters[at]], random.choice(["81", "9000:grpc", "9090:metrics", "9102"]))
+    key = random.choice(["81", "9000:grpc", "9090:metrics", "9102"])
+    return _add_port([setup.clusters[at]], key, first=random.random() < 0.5)
 
 
 @keeps(1)

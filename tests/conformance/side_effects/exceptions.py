@@ -56,15 +56,28 @@ def selector_by_labels(law: int, pair: Pair) -> float:
 
 
 def first_port(_law: int, pair: Pair) -> float:
-    """The user lists the port first whose Pods shall count. An edit may make that another one."""
+    """Pods without the first port may be workers, so they do not count. An edit may make that another one."""
     return ALL if _main_port(pair.before) != _main_port(pair.after) else 0
 
 
 def _main_port(setup: Setup) -> int | None:
-    """Return the first port that a working cluster serves, of east's Service or else the oldest one."""
+    """Return the first port that a working cluster serves, of east's Service or else the oldest one.
+
+    A new port, which only some Services list, does not come before one that the same Pods of east have.
+    """
     places = [setup.clusters[key] for key in ("east", *BY_AGE) if key in setup.clusters]
     ports = sorted((port for place in places for port in place.numbers), key=FOR_METRICS.__contains__)
     working = [place for place in places if place.health != "FAILING"]
+    everywhere = (port for port in ports if all(port in place.numbers for place in places))
+    old = [port for port in everywhere if port not in FOR_METRICS and setup.east.serving(port)]
+    first = next((port for port in ports if setup.east.serving(port)), 0)
+    if (
+        old
+        and setup.is_addon
+        and first not in old
+        and {*setup.east.serving(first)} <= {*setup.east.serving(old[0])}
+    ):
+        ports = [port for port in ports if all(port in place.numbers for place in places)]
     return next((port for port in ports if any(place.serving(port) for place in working)), None)
 
 
@@ -138,6 +151,17 @@ def policy_past_no_gateway(law: int, pair: Pair) -> float:
     return ALL if is_shared and is_skipped and pair.old.by_cluster()[pair.at] == -pair.gain > 0 else 0
 
 
+def nearest_first(law: int, pair: Pair) -> float:
+    """Istio applies a Service's PreferClose before any weight, and peerd edits no Service."""
+    setup = pair.before
+    is_ours = setup.is_addon and pair.call.name == "ordinary" and pair.at == "east"
+    return (
+        ALL
+        if law == 3 and is_ours and setup.distribution == "PreferClose" and setup.weights.get("east") == 0
+        else 0
+    )
+
+
 def recovering_peer(law: int, pair: Pair) -> float:
     """A peer that has just failed, or that loses packets, gets calls only if the stable Pods are too few."""
     is_recovering = any(to.health in {"RECOVERING", "FLAPPING", "LOSSY"} for to in pair.before.peers.values())
@@ -153,5 +177,6 @@ EXCEPTIONS = (
     network_policy,
     other_waypoint,
     policy_past_no_gateway,
+    nearest_first,
     recovering_peer,
 )
