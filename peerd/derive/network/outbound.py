@@ -139,6 +139,8 @@ class OutboundDrops:
         owners = {pods for host in hosts for pods in self._ingresses.of_owner(ctx, info, host)}
         envoys = [*waypoints, *self._as_ends(ctx, owners if self._is_addon else ())]
         named = [] if info.service.has_waypoint else self._naming.callers(ctx, info)
+        if named and self._names.protections.allows_gaps(ctx, info):  # any tenant can write an egress rule
+            named = [end for end in named if end.namespace == info.object.namespace]
         dangers: dict[str, tuple[Danger, ...]] = {}
         for link, cluster in sorted((ordinary | of_global_name).items()):
             way = self._way(ctx, (link, key), cluster)

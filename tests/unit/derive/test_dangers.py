@@ -233,6 +233,11 @@ def test_the_status_names_that_policy_and_the_printed_one_ends_it():
     assert mesh.percent() == SPREAD
 
 
+def test_the_owner_may_ignore_the_egress_policies_of_other_namespaces():
+    own = ours(annotations=notes(policy_gaps="allow")), *pods("east", 1)
+    assert mesh_of(*own, namespace("web", IN_MESH), wall("web/front", {"to": [SHOP]})).percent() == SPREAD
+
+
 def test_an_owners_gateway_that_may_not_leave_the_cluster_keeps_only_envoys_here():
     mesh = mesh_of(ours(), *pods("east", 1), edge(LABEL), *door(), wall("edge/edge", IN_CLUSTER))
     assert (mesh.percent(), mesh.of_envoys(), state(mesh)) == (SPREAD, {}, ("True", "AsUsual"))

@@ -7,12 +7,13 @@ from peerd.model.federation import Trust
 from tests.support.builders.audiences import key_of
 from tests.support.builders.drafts import ANY, running_gateway
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, namespace, pod
-from tests.support.builders.network_policies import network_policy, to_namespace
+from tests.support.builders.network_policies import network_policy, to_namespace, to_ranges
 from tests.support.rigs.addon import IN_MESH, Addon, ours
 from tests.support.rigs.routing import ADDRESSES, HOST, notes
 from tests.support.rigs.two_waypoints import write
 
 TO_GATEWAY, TO_SHOP = to_namespace(SYSTEM), to_namespace("shop")
+TO_PEERS = to_ranges("198.51.100.0/24")
 IS_JOB = {"key": "app", "operator": "In", "values": ["job", "cron"]}
 IS_WEB = {"key": "app", "operator": "In", "values": ["web"]}
 NO_TIER = {"key": "tier", "operator": "DoesNotExist"}
@@ -20,7 +21,7 @@ JOB = {"matchLabels": {"app": "job"}}
 
 
 def egress(name, selector, rule):
-    tree = network_policy(name, "batch", egress=[rule])
+    tree = network_policy(name, "batch", egress=[rule, TO_PEERS])
     tree["spec"]["podSelector"] = selector
     return tree
 
@@ -62,6 +63,6 @@ def test_the_owner_may_ignore_the_policies_of_other_namespaces():
 
 
 def test_with_a_shared_ca_a_policy_that_allows_the_name_keeps_it_mixed():
-    mesh = mesh_with(network_policy("", "batch", egress=[TO_GATEWAY, TO_SHOP]))
+    mesh = mesh_with(network_policy("", "batch", egress=[TO_GATEWAY, TO_SHOP, TO_PEERS]))
     mesh.east.apply([TrustChange(Trust(signs=True), key_of("west"))])
     assert is_mixed(mesh)

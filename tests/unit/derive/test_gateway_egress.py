@@ -16,6 +16,7 @@ from tests.support.rigs.two_waypoints import write
 
 HERE, MIXED = {"east": 100}, {"east": 20, "west": 40, "north": 40}
 TO_GATEWAY, TO_SHOP = to_namespace(SYSTEM), to_namespace("shop")
+TO_PEERS = to_ranges("198.51.100.0/24")
 JOB, WEB = (pod(app, app, f"10.1.7.{at}", namespace="batch") for at, app in enumerate(["job", "web"], 1))
 WARNING = "NetworkPolicyStopsLocalCalls"
 
@@ -56,7 +57,8 @@ def is_refused(mesh, workload):
         ([egress("job", TO_GATEWAY, TO_SHOP | {"ports": [{"port": 8080}]})], MIXED, True),
         ([egress("job", TO_GATEWAY, to_ranges("203.0.113.0/24"))], MIXED, True),
         ([egress("job", TO_GATEWAY, to_ranges("10.0.0.0/8"))], MIXED, False),
-        ([egress("job", TO_GATEWAY, to_namespace("shop", app="reviews"))], MIXED, False),
+        ([egress("job", TO_GATEWAY, to_namespace("shop", app="reviews"))], HERE, False),
+        ([egress("job", TO_GATEWAY, to_namespace("shop", app="reviews"), TO_PEERS)], MIXED, False),
         ([egress(""), egress("job", IN_CLUSTER)], MIXED, False),
         ([egress("job", TO_SHOP)], HERE, False),
     ],
@@ -70,7 +72,7 @@ def test_shares_and_refusals_are_the_same_before_and_after_a_job_starts(policies
 
 
 @pytest.mark.parametrize(
-    "policies", [[egress("job", TO_GATEWAY)], [egress("", TO_GATEWAY), egress("web", TO_SHOP)]]
+    "policies", [[egress("job", TO_GATEWAY)], [egress("", TO_GATEWAY), egress("web", TO_SHOP, TO_PEERS)]]
 )
 def test_a_neighbour_of_a_refused_job_may_call(policies, monkeypatch):
     mesh = mixed(*policies, JOB, WEB)
@@ -92,7 +94,7 @@ def test_a_caller_needs_the_right_to_all_pods_because_the_gateway_chooses_any():
 
 
 def test_a_policy_outside_the_ambient_namespaces_moves_nothing_and_an_ambient_pod_there_gets_a_warning():
-    mesh = mixed(namespace("batch"), egress("", TO_SHOP))
+    mesh = mixed(namespace("batch"), egress("", TO_SHOP, TO_PEERS))
     assert WARNING not in mesh.east.codes(SERVICE)
     write(mesh.east, JOB)
     assert WARNING in mesh.east.codes(SERVICE)

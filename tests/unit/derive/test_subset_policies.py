@@ -32,7 +32,13 @@ GUIDE = Path(__file__).parents[3] / "docs/apps/share-a-service.md"
 def envoy(team, name="door", address="10.1.9.1"):
     ports = {"http-envoy-prom": 15090}
     tree = kube_objects.pod(name, name, address, namespace=team, ambient=False, ports=ports, account="door")
-    return labelled(tree, {"gateway.networking.k8s.io/gateway-name": name})
+    return labelled(
+        tree,
+        {
+            "gateway.networking.k8s.io/gateway-name": name,
+            "gateway.istio.io/managed": "istio.io-gateway-controller",
+        },
+    )
 
 
 def ingress(team, action=ROUTED):
