@@ -40,7 +40,7 @@ class Pair:
         annotations = {f"peering.peerd.io/{key}": value for key, value in annotations.items()}
         labels = {"istio.io/global": "true"}
         service = kube_objects.service("catalog", labels, ports=ports, annotations=annotations)
-        pod = kube_objects.pod("catalog-1", "catalog", "10.244.0.1", ready=ready)
+        pod = kube_objects.pod("catalog-1", "catalog", "10.244.0.1", ready=ready, node="")
         cluster.write("catalog", "\n---\n".join(map(json.dumps, (service, pod))))
 
     async def view(self, query="", holds=bool, status=200):
@@ -142,7 +142,7 @@ async def test_a_share_is_the_same_number_in_each_view(pair):
 )
 async def test_a_mistake_in_the_form_gets_a_hint_and_leaves_the_headline(pair, query, hint):
     usual, page = await pair.view(f"name={HOST}"), await pair.view(f"name={HOST}&{query}")
-    assert summary(page) == summary(usual)
+    assert summary(page) == summary(usual) == ("ok", "Served.")
     assert hint in str([line.text for line in page.all("p") if line["class"] == "hint"])
 
 

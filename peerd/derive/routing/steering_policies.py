@@ -229,7 +229,8 @@ def _cluster_of_peer(_key: str, view: PeerView) -> Iterable[tuple[str, int]]:
 
 
 def _keys_of(steering: Steering) -> list[Key[Any]]:
-    return [key for key, text in zip((FAILOVER, WEIGHTS, MIN_READY), steering.texts, strict=True) if text]
+    keys: tuple[Key[Any], ...] = FAILOVER, WEIGHTS, MIN_READY
+    return [key for key, text in zip(keys, steering.texts, strict=True) if text]
 
 
 def _source(steering: Steering, objects: Sequence[tuple[str, _SteeredObject]]) -> str:

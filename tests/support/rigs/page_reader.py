@@ -33,8 +33,10 @@ async def read(browser, url, status=200):
     if browser is not None:
         await browser.open(url)
         await browser.resize(_PHONE)
-        await shown(browser, status)
-        await browser.resize()
+        try:
+            await shown(browser, status)
+        finally:
+            await browser.resize()
         return await shown(browser, status)
     async with aiohttp.request("GET", url) as answer:
         assert answer.status == status
