@@ -29,6 +29,7 @@ class GatewayPods(Record, frozen=True, order=True):
     namespace: str
     workload: str
     labels: Labels
+    account: str
     is_stopping: bool = False  # they still send requests
 
     def __str__(self) -> str:
@@ -110,7 +111,9 @@ def _gateway_pods(pod: PodFacts) -> list[GatewayPods]:
     labels = dict(shape.labels)
     if keys.TLS_MODE in labels or labels.get(keys.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
         return []  # a sidecar, a waypoint or an east-west gateway
-    return [GatewayPods(shape.namespace, pod.workload_name, shape.labels, pod.terminating)]
+    return [
+        GatewayPods(shape.namespace, pod.workload_name, shape.labels, pod.service_account, pod.terminating)
+    ]
 
 
 def _istio_selector(_ctx: Context, key: str, gateway: Attached) -> tuple[str, Selection]:

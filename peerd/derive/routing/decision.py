@@ -13,8 +13,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.attachments.ingresses import Ingresses
 from peerd.derive.differences.pod_rules import PodPolicies
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -74,7 +75,7 @@ class Routing(OwnPods):
     def __init__(
         self,
         engine: Engine,
-        given: GivenNames,
+        given: GivenWorkloads,
         *,
         exports: Summaries,
         steering: Collection[str, SteeringPolicy],
@@ -82,13 +83,18 @@ class Routing(OwnPods):
         istiod_has_ours: Callable[[Context, str], bool],
         blocked: Collection[ImportKey, bool],
         dangers: Collection[ImportKey, NamedDangers],
+        ingresses: Ingresses,
         preferences: Preferences,
         pod_policies: PodPolicies,
     ) -> None:
         is_addon, self._cluster = given.settings.mode.has_istiod, given.settings.cluster_id
         self._names = names = given.global_services
         self._steering, self._mixed, self._preferences = steering, mixed, preferences
-        self.waypoints = PeerWaypoints(engine, given, exports, steering, pod_policies) if is_addon else None
+        self.waypoints = (
+            PeerWaypoints(engine, given, exports, steering, pod_policies, ingresses=ingresses)
+            if is_addon
+            else None
+        )
         self.backends = Backends(
             engine,
             given,

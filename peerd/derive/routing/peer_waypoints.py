@@ -10,21 +10,26 @@ for each.
 """
 
 from collections import defaultdict
+from collections.abc import Iterator
+from itertools import chain, product
 
+from peerd.derive.attachments.ingresses import Ingresses
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.waypoint_rules import WaypointRules
-from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.differences.pod_rules import PodPolicies
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.policy.admission import Connection, verdict
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.canaries import is_canary
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.identity import SpiffeId, parse_spiffe_id
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.protection import grant_for
 from peerd.model.record import shared
@@ -36,17 +41,19 @@ class PeerWaypoints:
     def __init__(
         self,
         engine: Engine,
-        given: GivenNames,
+        given: GivenWorkloads,
         exports: Summaries,
         steering: Collection[str, SteeringPolicy],
         pods: PodPolicies,
+        *,
+        ingresses: Ingresses,
     ) -> None:
         self._pods = pods
         self._given, self._settings = given, given.settings
         self._hostnames = given.hostnames.table
         self._names = names = given.global_services
         self._exports = exports
-        self._steering = steering
+        self._steering, self._ingresses = steering, ingresses
         bindings = engine.derive_many("services of shared waypoints", self._hostnames, self._bindings)
         self._guarded = engine.index("services that a waypoint guards", bindings, lambda key, _info: key[:1])
         self._would_relay = exports.relays.would_relay
@@ -96,6 +103,11 @@ class PeerWaypoints:
 
     def loses_policy(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether calls to a peer's service would skip a policy. *key* is any of its hostnames."""
+        own = (
+            ctx.get(self._names.scoped, imported.service.resource_name) if imported.service.waypoint else None
+        )
+        if own and not all(self._admitted_unlike_waypoint(ctx, own.info, key.partition("/")[2])):
+            return True
         return self._has_outdated_grant(ctx, imported) or bool(
             self._unguarded_by(ctx, imported.origin.peer, key) or self._relaying_parents(ctx, imported)
         )
@@ -201,7 +213,31 @@ class PeerWaypoints:
             return ()
         objects = self._names.traffic.of(ctx, info, host)
         own = ctx.get(self._names.protections.table, info.key)
-        return routes if (own and own.digest) or any(route.rules for route in objects) else ()
+        has_rules = (own and own.digest) or any(route.rules for route in objects)
+        return routes if has_rules or [*self._admitted_unlike_waypoint(ctx, info, host)] else ()
+
+    def _admitted_unlike_waypoint(self, ctx: Context, info: ServiceInfo, host: str) -> Iterator[bool]:
+        """Yield whether our Pods admit the owner's ingress gateway, where they treat our waypoint otherwise.
+
+        The gateway skips our waypoint and enters a peer's, so the Pods there see that waypoint as the caller.
+        """
+        if not (info.service.has_waypoint and self._ingresses.of_owner(ctx, info, host)):
+            return
+        given, waypoints = self._given, self._exports.waypoint_identities(ctx, info)
+        for kind, waypoint in product(ctx.find(given.kinds.kinds, info.key), map(parse_spiffe_id, waypoints)):
+            policies = given.policies.at(ctx, kind.namespace, kind.policies)
+            for port in kind.entry.ports:
+                routed = (
+                    self._ingresses.of_owner(ctx, info, f"{host}:{to}") for to in (port.service_port, 0)
+                )
+                for pods in chain.from_iterable(routed):
+                    callers = SpiffeId(waypoint.trust_domain, pods.namespace, pods.account), waypoint
+                    direct, other = (
+                        verdict(policies, Connection(to, None, None, port.target_port)).admitted
+                        for to in callers
+                    )
+                    if {direct, other} == {True, False}:
+                        yield bool(direct)
 
     def _unguarded_by(self, ctx: Context, peer: str, key: str) -> list[ServiceInfo]:
         """Return the services behind the local waypoint *key* that *peer*'s waypoint would not protect."""

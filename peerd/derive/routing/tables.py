@@ -66,6 +66,7 @@ class RoutingTables:
             istiod_has_ours=istiod_has_ours,
             blocked=self.outbound.blocked,
             dangers=dangers.table,
+            ingresses=self.ingresses,
             preferences=self.preferences,
             pod_policies=pod_policies,
         )

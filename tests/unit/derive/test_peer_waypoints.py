@@ -163,6 +163,26 @@ def test_an_ingress_that_skips_our_policies_is_not_sent_into_those_of_a_peer(ing
     assert calls_peer(east)
 
 
+@pytest.mark.parametrize(
+    ("allowed", "with_ready_pod", "in_a_fail_over"),
+    [(["shop", "edge"], True, True), (["edge"], False, True), (["shop"], False, False)],
+)
+def test_a_peers_waypoint_does_not_stand_for_an_ingress_at_the_pods(allowed, with_ready_pod, in_a_fail_over):
+    proxy = pod("in", "in", "10.8.0.1", namespace="edge", ambient=False, ports={"http-envoy-prom": 15090})
+    rule = attached("AuthorizationPolicy", rules=[{"from": [{"source": {"namespaces": allowed}}]}])
+    ingress = (
+        labelled(proxy, {"istio": "ingressgateway", "gateway.networking.k8s.io/gateway-name": "in"}),
+        attached("Gateway", "in", "edge"),
+        route(parents=[{"name": "in", "namespace": "edge"}]),
+    )
+    east, _ = linked([rule, *ingress], [rule])
+    assert calls_peer(east) == with_ready_pod != ("IngressKeepsCallsHere" in east.codes(SERVICE))
+    write(east, UNREADY)
+    assert calls_peer(east) == in_a_fail_over
+    write(east, labelled(namespace("shop"), {"istio.io/ingress-use-waypoint": "true"}))
+    assert calls_peer(east)
+
+
 @pytest.mark.provokes("IngressEntersPeerWaypoint", "ForeignSessionsNotSticky")
 def test_the_ingress_route_or_sticky_rule_of_another_team_only_warns():
     host, sticky = (
