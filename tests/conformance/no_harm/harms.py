@@ -112,6 +112,8 @@ def _is_ordinary(setup: Setup, peer: Place, call: Call) -> bool:
     needs_gateway = not peer.flat or setup.waypoint
     if is_envoy and needs_gateway and (peer.node_port or (setup.ingress == "chart" and setup.route)):
         return False  # istiod gives all Envoys the same endpoints
+    if setup.waypoint and setup.route and setup.east.rules:
+        return False  # the ingress gateway skips our waypoint, and the peer's Pods would see theirs
     opening = {"the gateway"} | ({"Pods of peers"} if peer.flat else set())
     is_open = (
         not peer.admits or opening <= {*peer.admits} or ("all namespaces" in peer.admits and not peer.flat)

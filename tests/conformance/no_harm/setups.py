@@ -158,7 +158,7 @@ def draw(seed: int) -> Setup:
         may_differ=rarely(0.04),
         weights=rarely(0.06),
         global_name=rarely(0.1),
-        waypoint=is_addon and rarely(0.15),
+        waypoint=is_addon and rarely(0.3 if ingress else 0.15),
         ingress=ingress,
         route=chance.choice(_ROUTES) if ingress else "",
     )

@@ -13,11 +13,13 @@ from msgspec.structs import replace
 from tests.conformance.no_harm import clusters as rig
 from tests.conformance.no_harm.calls import DENY, EGRESS, INGRESS, NO_TUNNEL
 from tests.conformance.no_harm.harms import FAILS, PASSES, STAYS_HOME, harms_of
+from tests.conformance.no_harm.open_faults import INTERNET
 from tests.conformance.no_harm.search import faults_of, shrunk
-from tests.conformance.no_harm.setups import Egress, Place, Pod, Rule, Setup
+from tests.conformance.no_harm.setups import Egress, Place, Pod, Rule, Setup, draw
 from tests.conformance.no_harm.true_limits import TRUE_LIMITS, limit_of
 
 PAGE = Path(__file__).parents[3] / "docs/reference/guarantees.md"
+SEEDS = range(150)
 PLAIN, NO_LAB = Place(), Place(rules=(Rule("DENY", "lab"),))
 SHOP, WEB = Rule("ALLOW", "shop"), Rule("ALLOW", "web")
 
@@ -39,6 +41,18 @@ WITHIN_LIMITS = {
     "Another team's route": pair(ingress="chart", route="VirtualService lab"),
     "An egress policy that does not name the Service": pair(egress=(Egress("web", "the cluster"),)),
 }
+
+
+def test_random_setups_show_no_harm(clusters):
+    tally = Counter()
+    harms = [f"seed {seed}: {harm}" for seed in SEEDS for harm in faults_of(draw(seed), clusters, tally)]
+    assert not harms, "\n".join(harms)
+    assert tally["calls that an ordinary peer must get"] > len(SEEDS) / 2
+
+
+@pytest.mark.xfail(strict=True, reason=INTERNET)
+def test_an_egress_policy_for_the_internet_keeps_its_pods_from_peers(clusters):
+    assert not harms_of(pair(egress=(Egress("web", "the internet"),)), clusters, Counter())
 
 
 def test_the_manual_lists_exactly_the_true_limits():

@@ -53,9 +53,10 @@ def _port_for_metrics(harm: Harm) -> bool:
 
 @_row("Another team's route")
 def _route_of_another_team(harm: Harm) -> bool:
-    return (
-        harm.cause in {NO_TUNNEL, NODE_PORT} and harm.call.caller == "edge" and "shop" not in harm.setup.route
+    is_affected = harm.cause in {NO_TUNNEL, NODE_PORT} or (
+        harm.setup.waypoint and harm.cause in {DENY, ALLOW}
     )
+    return is_affected and harm.call.caller == "edge" and "shop" not in harm.setup.route
 
 
 @_row("An egress policy that does not name the Service")
