@@ -2,7 +2,8 @@
 
 istiod gives a ServiceEntry's Pods all its ports, also those whose named `targetPort` they lack. So the entry
 selects by further labels, which all Pods with the main port have. Of two ports with one named target, only
-the first can look it up in each Pod. Where no selector is right, the Pods are *listed* (listed_pods.py).
+the first can look it up in each Pod. Where no selector is right, the Pods are *listed*
+(local_weights/listed_pods.py).
 """
 
 import re

@@ -4,7 +4,7 @@ One selector cannot take both: with the Pods' labels, the peers' WorkloadEntries
 Services too. But for Envoys, istiod merges the endpoints of all ServiceEntries of one host. So a mixed name
 gets a second one. ztunnels see only the first, and need its detour. While the local Pods have entries for
 their weights, the first selects all entries instead, and there is no second. While they are listed
-(listed_pods.py), it selects their entries.
+(local_weights/listed_pods.py), it selects their entries.
 """
 
 from msgspec.structs import replace

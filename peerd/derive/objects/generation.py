@@ -5,7 +5,6 @@ from typing import Any
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.detours import GlobalDetours, served_names
 from peerd.derive.global_entries.istiod_weights import SteeringLimits, pods_of_global_names
-from peerd.derive.global_entries.listed_pods import ListedPods
 from peerd.derive.global_entries.lost_fields import lost_ports
 from peerd.derive.global_entries.mixing_problems import MixingProblems
 from peerd.derive.global_entries.peer_entries import PeerGatewayEndpoints
@@ -16,6 +15,7 @@ from peerd.derive.global_entries.service_entries import GlobalServiceEntries
 from peerd.derive.global_entries.workload_entries import RemoteWorkloadEntries
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.local_weights.demands import Demands
+from peerd.derive.local_weights.listed_pods import ListedPods
 from peerd.derive.local_weights.weighted_pods import WeightedPods
 from peerd.derive.mirrors.envoy_names import names_called_by_envoys
 from peerd.derive.mirrors.ip_families import check_gateway_families

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
-from peerd.derive.names.generated_names import private_selector
+from peerd.derive.names.generated_names import listed_host, private_selector
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.writer import Writer
@@ -172,6 +172,15 @@ async def test_an_entry_stays_in_a_global_name_until_that_selects_the_pods_again
     replica.refused.clear()
     await asyncio.sleep(30)
     assert not replica.is_selected(local(0))
+
+
+@in_virtual_time
+async def test_so_does_the_entry_of_a_listed_pod(replica):
+    listed = private_selector(listed_host(NAME.service))
+    await replica.want(replace(NAME, selector=listed), replace(local(0, 1), labels=listed), wait=1)
+    replica.refused["PATCH", "serviceentries"] = 500
+    await replica.want(spare(0), replace(NAME, selector=(("app", "reviews"),)), wait=10)
+    assert dict(listed).items() <= replica.get(local(0))["metadata"]["labels"].items()
 
 
 @in_virtual_time

@@ -1,7 +1,9 @@
-"""Lists the Pods of a global name in WorkloadEntries, while no selector is right (pod_selectors.py).
+"""Lists the Pods of a global name in WorkloadEntries, while no selector is right for them.
+
+global_entries/pod_selectors.py decides that.
 
 For example, the Pod of a migration Job has all labels of the servers, but not their port. Each server then
-gets an entry like those for weights (peerd/derive/local_weights), with the weight 1 and its own ports. Once
+gets an entry like those for weights, with the weight 1 and its own ports. Once
 these exist, the ServiceEntry selects them in place of the Pods.
 
 A peer's call names only the global name, and the ztunnel of a listed Pod then takes the ServiceEntry's own
