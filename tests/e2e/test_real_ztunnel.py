@@ -145,6 +145,7 @@ async def test_weights_hold_on_a_flat_network_and_policies_still_apply(two_api_s
         await expect({"reviews in east": 90, "reviews in west": 10})
         # The weighted copy of east's Pod has no policies. A ztunnel must not take it for the Pod.
         deny = {"selector": {"matchLabels": {"app": "reviews"}}, "action": "DENY", "rules": [{}]}
+        here.run(annotate.replace("weights=", "may-differ=authorization"))
         east.api.admin.create(kube_object("AuthorizationPolicy", "nobody", "shop", spec=deny))
         await expect({"": 90, "reviews in west": 10})
     finally:

@@ -259,7 +259,8 @@ def test_explain_agrees_with_real_calls_and_its_policies_open_the_way(clusters):
         at_once(Canary.wait_for_enforcement, canaries)
         closed = compare(clusters, LANES)
         # Open one cluster after the other, so that east's policy does not hide what west's does.
-        for cluster, canary in zip(clusters, canaries, strict=True):
+        # While west is closed, no call sets out, so east's policy shows only in a second turn.
+        for cluster, canary in [*zip(clusters, canaries, strict=True)] * 2:
             trees = [tree for printed in closed.values() for at, tree in printed if at == cluster.id]
             lanes = [lane for lane, printed in closed.items() if cluster.id in dict(printed)]
             tally[f"closed in {cluster}"] += len(lanes)

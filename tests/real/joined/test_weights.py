@@ -128,6 +128,7 @@ def test_a_policy_for_the_pods_holds_for_their_entries(team):
         return (200, team.east.context) in shop.ask(team.east, requests, COUNTER)
 
     _scale(team.east, 0)  # ztunnel applies no new selector to the connections that a waypoint has open
+    team.east.kubectl("annotate", "--overwrite", "service", *SERVICES, "peering.peerd.io/may-differ=all")
     with team.east.applied(deny):
         _scale(team.east, 2)
         _weigh(team, 5)
