@@ -40,6 +40,7 @@ class App:
     job: bool = False
     policy: bool = False
     network_policy: bool = False
+    strict: bool = False
     subsets: bool = False
 
     @property
@@ -87,6 +88,10 @@ class App:
             whom = {"targetRefs": [attached.TO_SERVICE | {"name": self.name}]}
         return self._attached("AuthorizationPolicy", rules=[source], **whom)
 
+    def authentication(self) -> Tree:
+        selector = {"matchLabels": {"app": self.name}}
+        return self._attached("PeerAuthentication", selector=selector, mtls={"mode": "STRICT"})
+
     def ingress_rule(self) -> Tree:
         tree: Tree = network_policy(self.name, self.namespace, ingress=[{"ports": [{"port": 15008}]}])
         return tree
@@ -110,6 +115,7 @@ class App:
         for number, wanted in enumerate((self.worker, self.job), _MOST_PODS - 2):
             yield from [self.pod(number, serves=False)] * wanted
         yield from [self.authorization()] * self.policy + [self.ingress_rule()] * self.network_policy
+        yield from [self.authentication()] * self.strict
         yield from [self.route(), self.destination_rule()] * self.subsets
 
 
@@ -120,11 +126,12 @@ def _apps(seed: int, services: int) -> Iterator[App]:
     """Draw how common each trait is, and then the Services. The first ones are the same at each size."""
     draw = Random(seed)
     in_largest = draw.uniform(0.2, 0.5)
-    traits = ("global_name", "waypoint", "worker", "job", "policy", "network_policy")
+    traits = ("global_name", "waypoint", "worker", "job", "policy", "network_policy", "strict")
     chances = {trait: draw.uniform(0.05, 0.4) for trait in traits} | {"shared": draw.uniform(0.6, 1)}
-    yield from EDITED
+    # The first selector of its kind in a namespace is tried on all Pods there. No edit is the first.
+    yield from (*EDITED, App(len(EDITED), policy=True, network_policy=True, strict=True))
     team = 1
-    for number in range(len(EDITED), services):
+    for number in range(len(EDITED) + 1, services):
         team += draw.random() < 0.1
         has = {trait: draw.random() < chance for trait, chance in chances.items()}
         yield App(
@@ -184,14 +191,8 @@ def edits(pins: Sequence[str]) -> dict[str, Edit]:
         unready = app.pod(0, ready=False)
         return [first, app.slice(first, *others)], [unready, app.slice(unready, *others)]
 
-    egress = network_policy(plain.name, LARGEST, egress=[IN_CLUSTER, to_ranges("192.0.2.0/24")])
+    egress = network_policy(plain.name, LARGEST, egress=[IN_CLUSTER, to_ranges("127.20.0.0/16")])
     weights = plain.service({"peering.peerd.io/weights": f"c{OURS}=5,c0=1,c1=1"})
-    strict = kube_object(
-        "PeerAuthentication",
-        "strict",
-        LARGEST,
-        spec={"selector": {"matchLabels": {"app": plain.name}}, "mtls": {"mode": "STRICT"}},
-    )
     entry = {"hosts": ["db.example.com"], "ports": [{"name": "tcp", "number": 5432}], "resolution": "DNS"}
     return {
         "pod-readiness": Edit(*readiness(plain), "standalone"),
@@ -204,7 +205,7 @@ def edits(pins: Sequence[str]) -> dict[str, Edit]:
         "weights": Edit([plain.service()], [weights]),
         "authorization-policy": Edit([], [plain.authorization()], "standalone"),
         "waypoint-policy": Edit([], [routed.authorization()], ""),
-        "peer-authentication": Edit([], [strict], "standalone"),
+        "peer-authentication": Edit([], [plain.authentication()], "standalone"),
         "ingress-network-policy": Edit([], [plain.ingress_rule()], ""),
         "egress-network-policy": Edit([], [egress], ""),
         "route": Edit([], [routed.route()], ""),

@@ -9,7 +9,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.entrances import hbone_port
 from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.labels import Labels, freeze
+from peerd.derive.labels import Labels, Selection, SelectorIndex, freeze
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts, PodShape
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -75,6 +75,9 @@ class Ends:
         self._policies = engine.index(
             "network policies by namespace", inputs.network_policies, lambda _k, to: [to.metadata.namespace]
         )
+        self._by_labels = SelectorIndex(
+            engine, "network policies by selector", (inputs.network_policies,), _selection
+        )
         self._selecting = engine.memo("network policies of equal Pods", self._find_selecting)
         self._has_any = engine.distinct(
             "whether any policy exists", (inputs.network_policies,), lambda _: [ONLY]
@@ -127,9 +130,14 @@ class Ends:
 
     def _find_selecting(self, ctx: Context, pods: End) -> tuple[NetworkPolicy, ...]:
         """Return the policies that may select *pods*. An edit of another one then costs them nothing more."""
+        if pods.has_more_labels:
+            candidates = ctx.find(self._policies, pods.namespace)
+        else:
+            found = self._by_labels.find(ctx, pods.namespace, dict(pods.labels))
+            candidates = tuple(sorted(found, key=lambda policy: policy.metadata.name))
         return tuple(
             policy
-            for policy in ctx.find(self._policies, pods.namespace)
+            for policy in candidates
             if any(selects(policy, direction, pods) is not False for direction in Direction)
         )
 
@@ -165,6 +173,10 @@ class Ends:
             gateways.add((peer_gateway(cluster, address), each.address.hbone_mtls_port))
         is_flat = network == given.mesh.of(ctx).network
         return PeerEnds(tuple(sorted(gateways)), peer_pod(cluster) if is_flat else None)
+
+
+def _selection(policy: NetworkPolicy) -> Selection:
+    return policy.metadata.namespace, freeze(policy.spec.pod_selector.match_labels)
 
 
 def _groups(pod: PodFacts) -> Iterable[Group]:

@@ -23,12 +23,12 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.network.closed_pods import FIELD
-from peerd.derive.network.ends import Ends, connections_to_gateways, peer_pod
+from peerd.derive.network.ends import Ends, Group, connections_to_gateways, peer_pod
 from peerd.derive.network.inbound import waypoint_pods
 from peerd.derive.network.naming_policies import NamingPolicies
 from peerd.derive.network.openings import Opening, find_openings
 from peerd.derive.network.peer_pods import PeerPodAddresses
-from peerd.derive.network.rules import Direction, Drop, End
+from peerd.derive.network.rules import Direction, Drop, End, restricts
 from peerd.derive.problems import keyed
 from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.dangers import Danger, Proxies
@@ -93,6 +93,11 @@ class OutboundDrops:
             lambda _key, end: [to.namespace for to in _without_jobs([end])],
         )
         self._naming = NamingPolicies(engine, given.inputs, ends, lasting)
+        # Without the hop, Pods under the same egress policies have the same drops. So one is tried for all.
+        kinds = engine.derive("egress policies of ambient Pods", ambient, self._with_egress_policies)
+        self._alike = engine.index("ambient Pods by these policies", kinds, lambda _key, to: [to[0]])
+        first = engine.derive("first of these Pods", self._alike, lambda _ctx, _key, alike: alike[0])
+        self._first = engine.index("first Pods by namespace", first, lambda _key, to: [to[1].namespace])
         # The Services of a namespace share these answers.
         self._drops = engine.memo("drops on the way to a peer", self._find_drops)
         self._stopped = engine.memo("ambient Pods with such drops", self._find_stopped)
@@ -239,16 +244,27 @@ class OutboundDrops:
         """Return the dropped connections of all *callers* to a peer."""
         return [drop for caller in callers for drop in ctx.ask(self._drops, (caller, way))]
 
+    def _with_egress_policies(self, ctx: Context, _key: Group, end: End) -> tuple[tuple[str, ...], End]:
+        policies = (to for to in self._ends.policies_of(ctx, end) if restricts(to, Direction.EGRESS))
+        return (end.namespace, *(each.metadata.name for each in policies)), end
+
     def _find_stopped(self, ctx: Context, question: tuple[str, _Way]) -> tuple[End, ...]:
         """Return the ambient Pods of a namespace that have a drop on the way to a peer.
 
         Unless that is all of them, leave out those that may call no neighbour. Each Service would judge them.
         """
         namespace, way = question
-        pods = ctx.find(self._ambient, namespace)
-        stopped = tuple(end for end in pods if ctx.ask(self._drops, (end, way)))
-        if len(stopped) == len(pods):
-            return stopped
+        if ctx.get(self._hop.in_use, way.link):
+            stopped = [end for end in ctx.find(self._ambient, namespace) if ctx.ask(self._drops, (end, way))]
+        else:
+            kinds = (
+                kind for kind, end in ctx.find(self._first, namespace) if ctx.ask(self._drops, (end, way))
+            )
+            stopped = [end for kind in kinds for _, end in ctx.find(self._alike, kind)]
+        if not stopped:
+            return ()
+        if len(stopped) == len(pods := ctx.find(self._ambient, namespace)):
+            return pods
         neighbour = self._some_pod(ctx, namespace)
         return tuple(end for end in stopped if not self._ends.drops(ctx, end, neighbour))
 

@@ -15,7 +15,7 @@ main()"""
 _RARELY_NEEDED = {"kubernetes_asyncio", "peerd.derive.world", "peerd.operate.join.plans", "peerd.app", "grpc"}
 
 
-@pytest.mark.parametrize("line", ["status", "explain reviews --from client"])
+@pytest.mark.parametrize("line", ["status", "check", "explain reviews --from client"])
 def test_a_command_loads_neither_derivation_nor_join_nor_a_generated_client(line, tmp_path):
     closed = {"server": f"https://127.0.0.1:{unused_ports(1)[0]}"}
     file = kubeconfig.write(tmp_path / "config", {"east": (closed, {"token": "t"})})
