@@ -39,14 +39,14 @@ async def read(browser, url, status=200):
             await browser.resize()
         return await shown(browser, status)
     async with aiohttp.request("GET", url) as answer:
-        assert answer.status == status
+        assert answer.status == status, answer.status
         return with_advice(await answer.text())
 
 
 async def shown(browser, status=200):
     actual, html, overflow = await browser.evaluate(_SEEN)
-    assert actual == status
-    assert [line for line in browser.console if f"status of {status}" not in line] == []
+    assert actual == status, actual
+    assert [line for line in browser.console if f"status of {status}" not in line] == [], browser.console
     assert overflow <= 0, "the page is wider than the window"
     return with_advice(html)
 
