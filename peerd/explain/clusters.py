@@ -71,7 +71,7 @@ def clusters_step(
     total = sum(shares.values(), Fraction())
     text = listed(f"{cluster} gets {percent(share)}" for cluster, share in shares.items())
     if text and home.served.steered_by:
-        text += f", by the annotations in {home.served.steered_by}"
+        text += f", by {home.served.steered_with or 'the annotations'} in {home.served.steered_by}"
     partly = [to for to in destinations if to.share and to.reason == Reason.PARTLY_TAKEN]
     text += "".join(f"; {to.cluster} {Reason.PARTLY_TAKEN.text}" for to in partly)
     causes = dict(_kept_out_by_policies(service, port, destinations, home, others)) if shares else {}
