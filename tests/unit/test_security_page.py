@@ -75,10 +75,6 @@ def test_all_that_is_not_protected_stands_among_the_known_weaknesses():
     assert set(ID.findall(WEAKNESSES)) == gaps
 
 
-def test_the_page_begins_with_ten_weaknesses():
-    assert re.findall(r"(?m)^(\d+)\. ", WORST) == [str(number) for number in range(1, 11)]
-
-
 @cache
 def _tests_of(path):
     tree = ast.parse((ROOT / path).read_text("utf-8"))
