@@ -18,7 +18,7 @@ from bench._control_planes import Running, run_istiod, run_peerd
 from bench._peers import PORT, address, namespace_of
 from bench._processes import Helper
 from bench.peering import GATEWAY
-from peerd.derive.objects.istiod_flags import installed_flags
+from peerd.derive.istiod_flags import installed_flags
 from peerd.identity.ca_create import load_root
 from peerd.model.mirror_secret import mirror_secret
 from peerd.operate.trees import Tree

@@ -81,6 +81,6 @@ def enter_own_network(module: str, arguments: Sequence[object]) -> None:
 def other_checkout() -> Path | None:
     """Return the checkout of another release that OTHER_CHECKOUT names, if any."""
     folder = os.environ.get("OTHER_CHECKOUT")
-    if folder and not Path(folder, "peerd/mirror/store.py").is_file():
+    if folder and not any(Path(folder, "peerd").glob("**/mirror*/store.py")):
         sys.exit(f"{folder} has no peerd with mirrors: set OTHER_CHECKOUT to the root of a checkout")
     return Path(folder).absolute() if folder else None

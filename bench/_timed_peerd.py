@@ -15,11 +15,11 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from peerd.addon.mirror_server.store import MirrorStore, WatchQueue
+from peerd.addon.mirrors import networks, placeholder_pods, spreading
 from peerd.app.pipeline import Pipeline
 from peerd.app.port_override import PortOverrideCheck
 from peerd.cli.main import main
-from peerd.derive.mirrors import networks, placeholder_pods, spreading
-from peerd.mirror.store import MirrorStore, WatchQueue
 from peerd.model.changes import Change, PortOverrideChange, ProbeChange
 from peerd.model.mirror import PortOverride
 from peerd.model.routing import Health

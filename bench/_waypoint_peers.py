@@ -19,7 +19,6 @@ from bench._peers import IDENTITY, PORT, SameExports, address
 from bench._processes import Command, serve
 from peerd.app.parts import SystemClock
 from peerd.derive.commit import Commit
-from peerd.derive.world import World
 from peerd.identity import pem
 from peerd.identity.ca_bundle import parse_bundle
 from peerd.identity.ca_create import load_root, make_cluster_ca
@@ -36,6 +35,7 @@ from peerd.peering.access import PeerAuthorizer
 from peerd.peering.server import PeerService
 from peerd.transport.http2 import Http2Server
 from peerd.transport.tls import FixedTls, TlsMaterial, public_key_sha256
+from peerd.world import World
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.fakes.tunnel_ends import TunnelEnds, Workload, ztunnel_with
 from tests.support.rigs.clusters import gone, put_all

@@ -9,7 +9,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from peerd.model.routing import PathQuality
-from peerd.publish import gateway_conditions
+from peerd.status import gateway_conditions
 from tests.support.rigs.browser import chromium
 from tests.support.rigs.dashboard import NORTH, WEST, Dashboard
 

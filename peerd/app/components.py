@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
+from peerd.addon.mirror_server.service import Mirrors
 from peerd.app.dead_connections import TimedDeadConnections
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
@@ -21,7 +22,6 @@ from peerd.app.rollout_timer import RolloutTimer
 from peerd.app.trust_watch import TrustWatch
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.commit import Commit
-from peerd.derive.world import World
 from peerd.gateway.envoy_xds import Gateways
 from peerd.gateway.revocations import Revocations
 from peerd.inventories.guard import Guard
@@ -30,7 +30,6 @@ from peerd.inventories.stores import InCluster, OnDisk, Store
 from peerd.kube.lease import AlwaysAllowed, Permit
 from peerd.linking.linker import Linking
 from peerd.linking.stores import ClusterLinks, DirectoryLinks, LinkStore
-from peerd.mirror.service import Mirrors
 from peerd.model.changes import Change
 from peerd.model.config import ServeConfig
 from peerd.model.kube.meta import ObjectKey
@@ -48,13 +47,14 @@ from peerd.peering.shared_view import OwnView
 from peerd.peering.targets import resolve_host
 from peerd.publish.admitted_clusters import Admitted
 from peerd.publish.allocator import Allocator, DiskAllocator
-from peerd.publish.call_watch import CallWatch
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.sources.base import Source
 from peerd.sources.joined import JoinedSource
 from peerd.state.directory import StateLock, lineage, prepare, replica
 from peerd.state.keyed_log import Table
+from peerd.status.call_watch import CallWatch
+from peerd.world import World
 from peerd.xds.ads import AdsService, ztunnel_rules
 from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.store import ResourceStore

@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from peerd import __version__
+from peerd.addon.mirror_server.peer_state import PeerSyncState
 from peerd.app.intake import Follower
 from peerd.app.parts import Parts
 from peerd.derive.commit import Commit
@@ -17,7 +18,6 @@ from peerd.identity.open_streams import OpenStreams
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
 from peerd.kube.resources import IMPORTS_CONFIG_MAP
-from peerd.mirror.peer_state import PeerSyncState
 from peerd.model.address import is_loopback, parse_ip
 from peerd.model.audience import EVERYBODY, Audience
 from peerd.model.changes import Change, PeerChange

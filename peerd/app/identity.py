@@ -42,7 +42,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import ListedDomain, Trust
 from peerd.model.forms import ConfigError
 from peerd.model.identity import SpiffeId
-from peerd.publish.root_config_maps import RootConfigMaps
+from peerd.standalone.root_config_maps import RootConfigMaps
 from peerd.state.keyed_log import Table
 from peerd.transport.base import Handler
 from peerd.transport.tls import TlsSource, public_key_sha256

@@ -21,9 +21,9 @@ from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
 from peerd.model.retry import Backoff
-from peerd.publish.ca_secret import CaSecret, open_ca
 from peerd.sources.base import Source
 from peerd.sources.kubernetes import KubernetesSource
+from peerd.standalone.ca_secret import CaSecret, open_ca
 
 log = structlog.get_logger("peerd.kube")
 

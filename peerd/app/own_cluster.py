@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
+from peerd.addon.mirror_server.service import Mirrors
 from peerd.app.federation import Federation
 from peerd.app.intake import Intake
 from peerd.app.kube import Kube
@@ -13,7 +14,6 @@ from peerd.app.pipeline import derivation_settings
 from peerd.app.publishing import Publishing
 from peerd.derive.commit import Commit
 from peerd.kube.resources import SERVICE_IMPORT
-from peerd.mirror.service import Mirrors
 from peerd.model.changes import Change, IstiodChange
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic

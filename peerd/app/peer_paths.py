@@ -15,7 +15,7 @@ from peerd.peering.targets import resolve_host, resolver_of_announced
 from peerd.probes.agreement import ReplicaAgreement
 from peerd.probes.failed_tunnels import FailedTunnels, read_failures
 from peerd.probes.prober import Prober
-from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
+from peerd.status.gateway_conditions import Path, PathFacts, with_affected
 from peerd.transport.tasks import first_of
 from peerd.transport.tls import TlsSource
 

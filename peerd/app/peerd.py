@@ -31,7 +31,7 @@ from peerd.observe.debug import Snapshot
 from peerd.observe.problems import WAITING_FOR_POLICIES, waiting_for
 from peerd.peering.shared_view import share
 from peerd.peering.targets import resolve_host, resolver_of_announced
-from peerd.publish.call_watch import REVIEW_SECONDS
+from peerd.status.call_watch import REVIEW_SECONDS
 from peerd.transport.base import Server
 from peerd.transport.tasks import cancel_all
 from peerd.transport.tls import TlsError, TlsSource

@@ -18,7 +18,6 @@ from peerd.app.new_services import NewServices
 from peerd.derive.commit import Commit
 from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.derive.imports.waiting_imports import Futile
-from peerd.derive.world import World
 from peerd.limits import RETURNING_NAMES
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.config import ServeConfig
@@ -30,6 +29,7 @@ from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.model.work_budget import Work, WorkBudget
 from peerd.transport.tasks import Slice, is_set_within
+from peerd.world import World
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.store import ResourceStore

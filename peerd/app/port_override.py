@@ -1,6 +1,6 @@
 """Asks each running istiod whether its Envoys dial port 15008 of a gateway, whatever port that lists.
 
-Spreading requests depends on this (peerd/derive/mirrors/spreading.py), and Istio does not promise it. So
+Spreading requests depends on this (peerd/addon/mirrors/spreading.py), and Istio does not promise it. So
 peerd requests the Envoy clusters of a waypoint without Services, once for each Pod template of istiod.
 """
 
@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from peerd.addon.mirror_server.readers import is_ready_istiod
 from peerd.files import read_token
 from peerd.gateway.dialled_port import NO_TUNNEL, clusters_request, read_answer
-from peerd.mirror.readers import is_ready_istiod
 from peerd.model import keys
 from peerd.model.changes import Change, ObjectChange, PortOverrideChange
 from peerd.model.config import ServeConfig

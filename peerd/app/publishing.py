@@ -34,12 +34,12 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.observe.debug import PublishingView
 from peerd.peering.peers import PeerTable
 from peerd.publish.admitted_clusters import Admitted
-from peerd.publish.conditions import problem
 from peerd.publish.events import NOTICE_REASONS, WARNING, Events, InvolvedObject, reason_of
-from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
 from peerd.publish.remote_secrets import RemoteSecrets
-from peerd.publish.service_conditions import MOVED, TIMED_BY_REASON
 from peerd.publish.status_publisher import PEERD_CONDITIONS, STATUS_KINDS, StatusPublisher
+from peerd.status.conditions import problem
+from peerd.status.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
+from peerd.status.service_conditions import MOVED, TIMED_BY_REASON
 from peerd.transport.tasks import is_set_within
 
 log = structlog.get_logger("peerd.publishing")

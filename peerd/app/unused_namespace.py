@@ -16,8 +16,8 @@ from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.gateway import EAST_WEST_CLASSES, REMOTE_CLASS, Gateway, GatewayWithoutRole
 from peerd.model.kube.meta import ObjectKey
-from peerd.publish.gateway_conditions import was_dialled
 from peerd.sources.base import Sink, Source
+from peerd.status.gateway_conditions import was_dialled
 from peerd.transport.tasks import is_set_within
 
 NAMESPACE = "istio-eastwest"

@@ -12,7 +12,7 @@ from peerd.model.generated import is_generated
 from peerd.model.keys import ENTRY_CLUSTERS
 from peerd.model.record import Record
 from peerd.model.service_details import DETAILS, ServiceDetails
-from peerd.publish.service_conditions import NO_WAY, ROUTED
+from peerd.status.service_conditions import NO_WAY, ROUTED
 
 
 class Routed(Record, frozen=True):

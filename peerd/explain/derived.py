@@ -8,7 +8,6 @@ from collections.abc import Iterator
 import msgspec
 
 from peerd.derive.addresses import choose_allocation
-from peerd.derive.world import World
 from peerd.explain.conditions import details_of, generated_entries
 from peerd.explain.facts import Call, Objects, Served, Tree, condition, dig
 from peerd.explain.hostnames import service_of
@@ -23,8 +22,9 @@ from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
 from peerd.model.service_details import ServiceDetails
-from peerd.publish.service_conditions import FEDERATED
 from peerd.sources.decode import DecodeError, decode_checked
+from peerd.status.service_conditions import FEDERATED
+from peerd.world import World
 from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload
 

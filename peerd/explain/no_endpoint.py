@@ -23,7 +23,7 @@ from peerd.model.problems.paths import EXPOSE
 from peerd.model.problems.policies import DifferenceProblem
 from peerd.model.record import Record
 from peerd.model.routing import REFUSALS, SCOPE_RULE_FIX, Reason
-from peerd.publish.service_conditions import CLOSED, REACHABLE
+from peerd.status.service_conditions import CLOSED, REACHABLE
 
 # How much a cause tells, from most to least.
 _CLEAR, _UNSEEN, _UNLABELLED, _VAGUE, _VAGUE_HERE = range(5)

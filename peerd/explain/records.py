@@ -5,7 +5,6 @@ from collections import defaultdict
 from collections.abc import Iterable
 from fractions import Fraction
 
-from peerd.derive.routing.traffic_distribution import closeness
 from peerd.explain.facts import Call, Served
 from peerd.explain.hostnames import expansions
 from peerd.model.address import (
@@ -31,6 +30,7 @@ from peerd.model.hop import is_hop
 from peerd.model.identity import SpiffeId
 from peerd.model.steering import copy_of
 from peerd.model.ztunnel_features import release_of
+from peerd.routing.traffic_distribution import closeness
 
 Chosen = dict[Workload, Fraction]
 """Endpoints, each with its share of all calls."""

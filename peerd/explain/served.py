@@ -6,7 +6,6 @@ from functools import cache, partial
 import msgspec
 
 from peerd.derive.local.pod_facts import pod_uid
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.explain.facts import Call, Served, Share
 from peerd.explain.hostnames import expansions, object_of, service_of
 from peerd.explain.records import Records, key_of
@@ -14,6 +13,7 @@ from peerd.model.address import NetworkAddress, Service, Workload, parse_ip
 from peerd.model.authorization import Authorization, PolicyScope
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.model.routing import Effect
+from peerd.status.served_names import ServedNames
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
 from peerd.xds.core.collection import Collection

@@ -14,7 +14,7 @@ from peerd.model.keys import ISTIO_GLOBAL, SCOPE
 from peerd.model.mesh import MeshConfig
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.problems.names import NameProblem
-from peerd.publish.service_conditions import FEDERATED
+from peerd.status.service_conditions import FEDERATED
 
 Cause = tuple[str, str]
 """A text and its fix."""

@@ -42,7 +42,7 @@ from peerd.model.keys import HAS_QUOTA, ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATI
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.subset_addresses import RemoteGroup, decode_reservations, subset_service
-from peerd.publish.gateway_conditions import GatewayFacts, service_addresses
+from peerd.status.gateway_conditions import GatewayFacts, service_addresses
 
 log = structlog.get_logger("peerd.gateways")
 

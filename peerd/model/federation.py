@@ -236,7 +236,7 @@ class FederatedName(Record, frozen=True):
     rollouts: tuple[Rollout, ...] = ()  # the running rollout windows; at most STATUS_NAMES
     unready: tuple[str, ...] = ()  # the idle clusters that have Pods, ours too
     has_sidecars: bool = False  # an idle peer has ready Pods with a sidecar, which some callers reach
-    losses: Losses | None = None  # derivation leaves None; peerd/publish/call_watch.py knows the past
+    losses: Losses | None = None  # derivation leaves None; peerd/status/call_watch.py knows the past
     steered_with: str = ""  # the annotations of `steered_by`, each with its object
 
     @property

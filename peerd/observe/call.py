@@ -1,6 +1,5 @@
 """`/debug/call`: the part of the served resources that decides one call, for `peerd explain`."""
 
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.explain.facts import Call, LinkStatus, Served
 from peerd.explain.served import collect
 from peerd.model.federation import DEFAULT_DOMAIN, Trust
@@ -9,7 +8,8 @@ from peerd.model.trust_domains import Party
 from peerd.model.ztunnel_features import release_of
 from peerd.observe.debug import Snapshot
 from peerd.observe.http import Query, QueryError
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
+from peerd.status.served_names import ServedNames
 from peerd.transport.tasks import run_in_turns
 from peerd.xds.core.store import ResourceStore
 

@@ -29,7 +29,7 @@ from peerd.model.record import Record
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, SHORT_NAMES
 from peerd.model.routing import Affected, PathQuality
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from peerd.xds.connections import HistogramView, TypeView
 
 

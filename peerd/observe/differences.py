@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.limits import DIFFERENCES_PAGE, STATUS_NAMES, hit
 from peerd.model.differences import NotCompared
+from peerd.status.served_names import ServedNames
 
 
 def differences_page(names: ServedNames) -> dict[str, Any]:

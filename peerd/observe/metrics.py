@@ -21,7 +21,7 @@ from peerd.observe.debug import PublishingView, Snapshot
 from peerd.observe.istiod_metrics import family, istiod_metrics, short
 from peerd.observe.memory import memory_limit
 from peerd.observe.mesh import linked_clusters
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 
 _counter = partial(family, kind=CounterMetricFamily)
 _SAMPLES_PER_STEP = 250  # about 2 ms

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from peerd import limits
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.federation import ServedName
+from peerd.status.served_names import ServedNames
 
 
 def names_page(names: ServedNames, query: Mapping[str, str]) -> dict[str, Any]:

@@ -6,12 +6,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from peerd import limits
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.service_details import Importers
-from peerd.publish.conditions import problem
-from peerd.publish.shared_services import Server, SharedService, shared_service
 from peerd.publish.status_publisher import StatusPublisher
+from peerd.status.conditions import problem
+from peerd.status.served_names import ServedNames
+from peerd.status.shared_services import Server, SharedService, shared_service
 
 _SERVICES_PER_STEP = 20
 

@@ -34,8 +34,8 @@ from peerd.operate.trust import (
     plan_addition,
     plan_trust,
 )
-from peerd.publish.conditions import CONNECTED
 from peerd.publish.link_manifests import link_name
+from peerd.status.conditions import CONNECTED
 
 _OWNERS_CHOICES = (
     *(keys.IMPORT_NAMESPACES, keys.SEGMENT_DOMAINS, keys.ALLOW_TAKEOVER, keys.ALLOW_STEERING),

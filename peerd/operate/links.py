@@ -17,8 +17,8 @@ from peerd.operate.errors import Attempt, errors_of
 from peerd.operate.overview import Overview, read_overview
 from peerd.operate.pages import PEERS, PeerRow
 from peerd.operate.trees import Tree, annotation, conditions, key_of, label
-from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
-from peerd.publish.gateway_conditions import Path
+from peerd.status.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
+from peerd.status.gateway_conditions import Path
 
 _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
 

@@ -16,9 +16,9 @@ from peerd.operate.control_plane import PageError, Replica, find_replicas, read_
 from peerd.operate.errors import FINDINGS, NOT_ASKED, explain
 from peerd.operate.pages import Page, Part
 from peerd.operate.trees import Tree, conditions, key_of
-from peerd.publish.conditions import Condition
-from peerd.publish.service_conditions import FEDERATED
-from peerd.publish.shared_services import Server, SharedService, asks_to_share, shared_service
+from peerd.status.conditions import Condition
+from peerd.status.service_conditions import FEDERATED
+from peerd.status.shared_services import Server, SharedService, asks_to_share, shared_service
 
 LIVE, WRITTEN, NO_SOURCE = "peerd", "conditions", "none"
 """Where the facts about a cluster come from."""

@@ -89,7 +89,7 @@ class _UpgradedCluster:
         problems: list[Diagnostic],
         names: list[NameRow],
     ) -> None:
-        from peerd.derive.world import World  # noqa: PLC0415 (only an upgrade needs all of derivation)
+        from peerd.world import World  # noqa: PLC0415 (only an upgrade needs all of derivation)
 
         self._world = World(settings)
         self._shown = {(each.object, each.code) for each in problems}

@@ -13,7 +13,7 @@ from peerd.probes.checks import Checks
 from peerd.probes.gateway_checks import GatewayChecks
 from peerd.probes.gateway_share import GatewayShare
 from peerd.probes.services import Group, Kind, Target
-from peerd.publish.gateway_conditions import Path, PathFacts
+from peerd.status.gateway_conditions import Path, PathFacts
 
 _SLOW_TUNNEL = 1.0  # seconds, beside the six round trips that a probe of a workload may need
 _NAMED = 5  # the maximum number of failures in a message

@@ -26,7 +26,7 @@ from peerd.model.clock import Clock
 from peerd.model.generated import FIELD_MANAGER
 from peerd.model.record import Record
 from peerd.model.retry import TokenBucket, retry_wait
-from peerd.publish.conditions import shorten
+from peerd.status.conditions import shorten
 
 log = structlog.get_logger("peerd.events")
 

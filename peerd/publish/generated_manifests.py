@@ -38,7 +38,7 @@ from peerd.model.keys import (
     REDIRECTION,
     TLS_MODE,
 )
-from peerd.publish.conditions import conditions_tree, true
+from peerd.status.conditions import conditions_tree, true
 
 RESOURCES = {each.kind: each for each in (SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT, GATEWAY)}
 

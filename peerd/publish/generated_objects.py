@@ -52,8 +52,8 @@ from peerd.publish.generated_manifests import (
 )
 from peerd.publish.generated_quota import Quota
 from peerd.publish.second_entries import SecondEntries
-from peerd.publish.service_conditions import list_clusters
 from peerd.publish.spare_entries import SpareEntries
+from peerd.status.service_conditions import list_clusters
 
 _WITH_STATUS = (SERVICE_IMPORT, GATEWAY)
 _WITHOUT_PORTS = {"spec": {"ports": None}}

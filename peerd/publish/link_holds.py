@@ -6,8 +6,8 @@ from math import inf
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.session import PeerState
-from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Condition
-from peerd.publish.gateway_conditions import PENDING, Path, PeerFacts
+from peerd.status.conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Condition
+from peerd.status.gateway_conditions import PENDING, Path, PeerFacts
 
 # The shortest time between two writes of a condition when only the message changes, as after a failed dial.
 _MESSAGE_SECONDS = 60.0

@@ -22,10 +22,10 @@ from typing import NamedTuple
 
 from peerd.limits import FAULT_REWRITES, FIRST_STATUS_S, PROMPT_STATUSES, STATUS_REWRITES, hit
 from peerd.model.kube.meta import ObjectKey
-from peerd.publish import service_news as news
-from peerd.publish.gateway_conditions import Path
-from peerd.publish.service_news import Faults, Names, Status
 from peerd.publish.status_queue import Pace, Place
+from peerd.status import service_news as news
+from peerd.status.gateway_conditions import Path
+from peerd.status.service_news import Faults, Names, Status
 
 GAP_SECONDS = 10.0
 LASTING_SECONDS = 120.0

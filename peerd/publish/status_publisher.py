@@ -30,18 +30,18 @@ from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.service_details import Importers
-from peerd.publish import gateway_conditions as gateways
 from peerd.publish.admitted_clusters import Admitted, ImporterLists
-from peerd.publish.call_watch import CallWatch
-from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
-from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
 from peerd.publish.link_holds import LinkHolds
-from peerd.publish.probe_noise import without_noise
-from peerd.publish.service_conditions import SERVICE_TYPES, export_conditions, service_conditions
 from peerd.publish.service_holds import ServiceHolds
-from peerd.publish.service_news import Status
-from peerd.publish.shared_services import asks_to_share
 from peerd.publish.status_queue import Place, StatusQueue
+from peerd.status import gateway_conditions as gateways
+from peerd.status.call_watch import CallWatch
+from peerd.status.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
+from peerd.status.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
+from peerd.status.probe_noise import without_noise
+from peerd.status.service_conditions import SERVICE_TYPES, export_conditions, service_conditions
+from peerd.status.service_news import Status
+from peerd.status.shared_services import asks_to_share
 
 _T = TypeVar("_T")
 

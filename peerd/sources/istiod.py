@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from peerd.derive.objects.istiod_flags import has_external_ca, istiod_flags, serving_revision
+from peerd.derive.istiod_flags import has_external_ca, istiod_flags, serving_revision
 from peerd.kube.messages import ObjectVersion, object_json
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import DEPLOYMENT

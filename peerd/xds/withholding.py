@@ -4,10 +4,10 @@ from collections.abc import Callable, Collection, Iterable
 
 import structlog
 
-from peerd.derive.world import World
 from peerd.model.keys import ALLOW_TAKEOVER
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS
+from peerd.world import World
 
 log = structlog.get_logger("peerd.withholding")
 

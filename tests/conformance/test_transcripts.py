@@ -12,7 +12,6 @@ from pathlib import Path
 from google.protobuf import json_format
 
 from peerd.api.envoy import discovery_pb2 as discovery
-from peerd.derive.world import World
 from peerd.model.mesh import Settings
 from peerd.model.resource import (
     ADDRESS,
@@ -22,6 +21,7 @@ from peerd.model.resource import (
     STATE_OF_THE_WORLD_METHOD,
     ResourceChange,
 )
+from peerd.world import World
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.protobuf import map_entry

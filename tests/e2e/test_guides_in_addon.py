@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from peerd.derive.objects.istiod_flags import installed_flags
+from peerd.derive.istiod_flags import installed_flags
 from peerd.identity import ca_create
 from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace
 from tests.support.fakes.istiod_stand_in import Istiod

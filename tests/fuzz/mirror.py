@@ -12,10 +12,10 @@ from hpack import Decoder, Encoder
 from hyperframe.frame import DataFrame, Frame, HeadersFrame
 from structlog.testing import capture_logs
 
-from peerd.mirror.api import MirrorApi
-from peerd.mirror.kubeconfigs import new_credentials
-from peerd.mirror.peer_state import ListVersion, PeerSyncState
-from peerd.mirror.store import MirrorStore
+from peerd.addon.mirror_server.api import MirrorApi
+from peerd.addon.mirror_server.kubeconfigs import new_credentials
+from peerd.addon.mirror_server.peer_state import ListVersion, PeerSyncState
+from peerd.addon.mirror_server.store import MirrorStore
 from peerd.model.address import Locality
 from peerd.model.mirror import ENVOYS, MirrorConfig, MirrorGateway, MirrorPod
 from peerd.transport import http2_frames as frames

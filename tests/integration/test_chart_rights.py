@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from peerd.mirror.secret import LABELS, TAKEN
+from peerd.addon.mirror_server.secret import LABELS, TAKEN
 from peerd.operate import gateway_needs
 from tests.support.apiserver import ApiFailure
 from tests.support.apiserver.webhook import adding_keys

@@ -16,7 +16,7 @@ from peerd.model.mode import RunMode
 from peerd.model.routing import CallShare, ClusterRoute, PathQuality, Reason
 from peerd.observe.page import pages
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from tests.support.builders.page_facts import SHARED, Names
 from tests.support.rigs.dashboard import WEST, Dashboard
 from tests.support.rigs.page_reader import browser, needs_browser, read, shown, summary  # noqa: F401

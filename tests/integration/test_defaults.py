@@ -11,7 +11,7 @@ from peerd.app.parts import SystemClock
 from peerd.cli.config import resolve
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.model.mesh import Settings
-from peerd.publish.conditions import CONNECTED
+from peerd.status.conditions import CONNECTED
 from tests.support.builders.kube_objects import SYSTEM, kube_object, remote_gateway
 from tests.support.helm import template
 from tests.support.oracles import rbac

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from peerd.mirror.secret import LABELS
+from peerd.addon.mirror_server.secret import LABELS
 from peerd.model.federation import DataPlaneAddress, Member
 from peerd.model.identity import SpiffeId
 from peerd.publish.generated_manifests import ref_of

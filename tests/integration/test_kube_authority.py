@@ -12,9 +12,9 @@ from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.resources import ROOTS_CONFIG_MAP, SELF_SIGNED_CA
 from peerd.kube.watched_server import WatchedServer
 from peerd.model.changes import ObjectChange
-from peerd.publish.ca_secret import CaSecret, open_ca
-from peerd.publish.root_config_maps import RootConfigMaps
 from peerd.sources.kubernetes import KubernetesSource
+from peerd.standalone.ca_secret import CaSecret, open_ca
+from peerd.standalone.root_config_maps import RootConfigMaps
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.fake_apiserver.kinds import namespace, pod
 from tests.support.fakes.recorded_sink import RecordedSink

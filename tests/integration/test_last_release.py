@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from peerd.publish.conditions import CONNECTED
+from peerd.status.conditions import CONNECTED
 from tests.support.builders.kube_objects import GLOBAL
 from tests.support.rigs.istiod_cluster import linked
 from tests.support.rigs.last_release import unpack

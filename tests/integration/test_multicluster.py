@@ -11,7 +11,7 @@ import yaml
 from peerd.model import balancers
 from peerd.model.keys import IMPORT_NAMESPACES, IMPORTERS, ISSUER, LINKED_FROM
 from peerd.operate.trees import conditions
-from peerd.publish.conditions import CONNECTED
+from peerd.status.conditions import CONNECTED
 from tests.support.apiserver import kubeconfig
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.balancer import Balancer

@@ -5,7 +5,7 @@ import json
 
 import yaml
 
-from peerd.publish.conditions import CONNECTED
+from peerd.status.conditions import CONNECTED
 from tests.support.apiserver import crds
 from tests.support.builders.kube_objects import HTTP, SYSTEM, kube_object, namespace, pod, service
 from tests.support.rigs.checked_pair import gateway_pod, own_gateway

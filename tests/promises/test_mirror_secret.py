@@ -7,12 +7,12 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from peerd.addon.mirror_server.kubeconfigs import IDENTITY_MIRROR
+from peerd.addon.mirror_server.peer_state import PeerSyncState
+from peerd.addon.mirror_server.readers import IstiodReaders
+from peerd.addon.mirror_server.reconciler import SecretReconciler
+from peerd.addon.mirror_server.secret import MirrorSecret
 from peerd.kube.watched_server import WatchedServer
-from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
-from peerd.mirror.peer_state import PeerSyncState
-from peerd.mirror.readers import IstiodReaders
-from peerd.mirror.reconciler import SecretReconciler
-from peerd.mirror.secret import MirrorSecret
 from peerd.model.mirror_secret import MirrorsView
 from tests.promises.samples import V0_5, V0_7, V0_12, contains
 from tests.support.builders.kube_objects import SYSTEM

@@ -17,8 +17,8 @@ from peerd.model.service_details import DETAILS
 from peerd.model.steps import run_to_end
 from peerd.observe import debug, metrics
 from peerd.observe.names import names_page
-from peerd.publish.gateway_conditions import CONNECTED, drained_in
-from peerd.publish.service_conditions import ROUTED
+from peerd.status.gateway_conditions import CONNECTED, drained_in
+from peerd.status.service_conditions import ROUTED
 from tests.promises.names import paths, promised
 from tests.promises.samples import V0_10, V0_12, contains
 from tests.support.builders.page_facts import peer, snapshot

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from peerd.model.keys import DOMAIN_LABEL
-from peerd.publish.conditions import DATA_PLANE
+from peerd.status.conditions import DATA_PLANE
 from tests.real import sample
 from tests.real.calls import calling
 from tests.real.clusters import NAMESPACE, SYSTEM, at_once, conditions, until

@@ -5,7 +5,7 @@ import time
 from contextlib import contextmanager
 
 from peerd.model.keys import LINKED_FROM
-from peerd.publish.conditions import CONNECTED
+from peerd.status.conditions import CONNECTED
 from tests.real.clusters import NAMESPACE, SYSTEM, conditions, until
 from tests.real.joined.later import HBONE, address_of
 from tests.real.operators import ROLES

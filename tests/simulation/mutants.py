@@ -17,10 +17,15 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 PROTOCOLS = "protocols"  # the simulation judges these mutants, and unit tests those of the other areas
 AREAS = {
-    "waypoints": ("derive/attachments/*.py", "derive/*/*waypoint*.py"),
-    "routing": ("derive/routing/*.py", "derive/routing_reports/*.py"),
-    "shares": ("derive/subsets/*.py", "derive/local_weights/*.py"),
-    "mirrors": ("derive/mirrors/*.py",),
+    "waypoints": (
+        "derive/attachments/*.py", "derive/*/*waypoint*.py", "routing/*waypoint*.py", "addon/waypoints/*.py",
+    ),
+    "routing": (
+        "routing/*.py", "addon/routing/*.py", "addon/reports/*.py", "standalone/hop_routes.py",
+        "standalone/nearest_clusters.py", "status/*name*.py", "status/call_status.py", "status/left_out*.py",
+    ),
+    "shares": ("addon/subsets/*.py", "addon/local_weights/*.py"),
+    "mirrors": ("addon/mirrors/*.py",),
     "policy": ("derive/policy/*.py",),
     "probes": ("probes/*.py",),
     PROTOCOLS: (

@@ -8,7 +8,6 @@ come from the running peerds, because these addresses depend on earlier events.
 import msgspec
 
 from peerd.app.pipeline import derivation_settings
-from peerd.derive.world import World
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
 from peerd.gateway.envoy_listeners import encode_listener
 from peerd.gateway.envoy_routes import encode_route
@@ -18,6 +17,7 @@ from peerd.model.federation import FederationScope, Freshness, PeerView, Trust
 from peerd.model.identity import CallerKind
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.model.routing import Health, Probed, ProbedAddress
+from peerd.world import World
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from tests.simulation.replica import gateway_key

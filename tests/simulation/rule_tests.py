@@ -23,7 +23,8 @@ _JUDGES = (
     "addon", "denials", "golden/test_derive.py", "no_harm", "scenarios", "side_effects",
     "standalone/test_routed.py",
 )  # fmt: skip
-_OF_DERIVATION = ("tests/unit/derive", "tests/unit/explain", *(f"tests/conformance/{to}" for to in _JUDGES))
+_PACKAGES = ("derive", "routing", "status", "addon", "standalone", "explain")
+_OF_DERIVATION = (*(f"tests/unit/{to}" for to in _PACKAGES), *(f"tests/conformance/{to}" for to in _JUDGES))
 _OF_PROBES = ("tests/unit/probes",)
 _OPTIONS = ("-x", "-m", "not hypothesis", "-p", "no:cacheprovider", f"--rootdir={mutants.ROOT}")
 _SECONDS_A_TEST = 60  # seconds of processor time, after which a mutant counts as hanging

@@ -5,7 +5,6 @@ import re
 import msgspec
 
 from peerd.app.snapshot import take_snapshot
-from peerd.derive.routing_reports.call_status import fails_at_backend
 from peerd.explain.facts import Call
 from peerd.explain.served import collect
 from peerd.explain.trace import explain
@@ -19,8 +18,9 @@ from peerd.observe.names import names_page
 from peerd.observe.page import tables
 from peerd.observe.page.table import Choice
 from peerd.operate.check.calls import calls
-from peerd.publish.service_conditions import ROUTED
-from peerd.publish.shared_services import shared_service
+from peerd.status.call_status import fails_at_backend
+from peerd.status.service_conditions import ROUTED
+from peerd.status.shared_services import shared_service
 from tests.support.builders import checked_facts
 
 WORKS, MOVED, FAILS = "works", "moved", "fails"

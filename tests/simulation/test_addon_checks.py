@@ -8,17 +8,17 @@ from dataclasses import replace
 import pytest
 from msgspec import structs
 
+from peerd.addon.mirror_server.peer_state import PeerSyncState
+from peerd.addon.mirror_server.reconciler import SecretReconciler
+from peerd.addon.mirror_server.service import Mirrors
+from peerd.addon.mirrors.services import MirrorTargets
+from peerd.addon.routing import whole_weights
 from peerd.app.federation import Federation
-from peerd.derive.mirrors.services import MirrorTargets
-from peerd.derive.routing import whole_weights
-from peerd.derive.routing.decision import Routing
 from peerd.kube.base import ApiUnreachableError
-from peerd.mirror.peer_state import PeerSyncState
-from peerd.mirror.reconciler import SecretReconciler
-from peerd.mirror.service import Mirrors
 from peerd.model.routing import USUAL
 from peerd.probes.agreement import ReplicaAgreement
 from peerd.publish import status_publisher
+from peerd.routing.decision import Routing
 from tests.simulation.addon import checks
 from tests.simulation.breaking import wrap
 from tests.simulation.guarantees import (

@@ -5,13 +5,13 @@ from functools import partial
 
 import pytest
 
+from peerd.addon.mirror_server.stored_renewals import StoredRenewals
 from peerd.app.federation import Federation
-from peerd.derive.routing.decision import Routing
-from peerd.mirror.stored_renewals import StoredRenewals
 from peerd.model.routing import CallShare, Reason
 from peerd.peering.core.dead_connections import DeadConnections
 from peerd.probes import loss
 from peerd.probes.gateway_checks import GatewayChecks
+from peerd.routing.decision import Routing
 from tests.simulation import seeds
 from tests.simulation.addon import events, rest
 from tests.simulation.addon.checks import LONG_EXPIRY

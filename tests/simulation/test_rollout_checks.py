@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from msgspec import structs
 
-from peerd.derive.local_weights import demands
-from peerd.derive.subsets import gateway_routes
+from peerd.addon.local_weights import demands
+from peerd.addon.subsets import gateway_routes
 from peerd.kube.managed_object import ManagedObject
 from peerd.kube.writer import Writer
 from tests.simulation.base_world import BaseWorld

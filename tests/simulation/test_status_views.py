@@ -7,7 +7,7 @@ import pytest
 
 from peerd.model.call_status import WORKS as STATUS_OF_WORKING_CALLS
 from peerd.observe.page import verdicts
-from peerd.publish.service_conditions import ROUTED
+from peerd.status.service_conditions import ROUTED
 from tests.simulation import status_checks
 from tests.simulation.addon.steady import steady_mesh
 from tests.simulation.loop import run

@@ -8,8 +8,6 @@ from peerd.app import components
 from peerd.derive.exports import flat_exports
 from peerd.derive.gateways import gateway_config
 from peerd.derive.gateways.gateway_endpoints import Member
-from peerd.derive.routing import decision as routing
-from peerd.derive.routing import weights
 from peerd.gateway.envoy_xds import Gateways
 from peerd.model.federation import Freshness
 from peerd.model.gateway_config import GatewayCluster
@@ -27,6 +25,8 @@ from peerd.peering.persistence import ImportJournal
 from peerd.probes import checks, prober
 from peerd.publish import allocator
 from peerd.publish.allocator import DiskAllocator
+from peerd.routing import decision as routing
+from peerd.routing import weights
 from peerd.state.keyed_log import KeyedLog
 from peerd.xds.window import MergeWindow
 from peerd.xds.withholding import Withholding

@@ -64,7 +64,7 @@ def _assert_shown(problem):
     from peerd.observe.page.frame import Facts
     from peerd.observe.page.page import page
     from peerd.observe.page.table import Choice
-    from peerd.publish import conditions, service_conditions
+    from peerd.status import conditions, service_conditions
     from tests.support.builders import checked_facts, page_facts
 
     obstacles = (problem,) if ReachProblem.has(problem) else ()

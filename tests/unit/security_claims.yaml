@@ -198,12 +198,12 @@ pod-rules:
 gateway-consent:
   - tests/unit/derive/test_closed_pods.py::test_only_a_policy_that_means_the_gateway_opens_the_service
 remote-waypoint:
-  - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
-  - tests/unit/derive/test_two_waypoints.py::test_that_holds_in_mode_standalone_too
-  - tests/unit/derive/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer
+  - tests/unit/addon/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
+  - tests/unit/addon/test_two_waypoints.py::test_that_holds_in_mode_standalone_too
+  - tests/unit/addon/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer
 past-waypoint:
-  - tests/unit/derive/test_rollout_windows.py::test_the_status_gives_an_end_that_no_edit_extends
-  - tests/unit/derive/test_owners_rules.py::test_an_authorizer_of_the_same_name_is_another_authorizer
+  - tests/unit/addon/test_rollout_windows.py::test_the_status_gives_an_end_that_no_edit_extends
+  - tests/unit/addon/test_owners_rules.py::test_an_authorizer_of_the_same_name_is_another_authorizer
   - tests/integration/test_gateway_audiences.py::test_only_a_listed_waypoint_of_a_listed_cluster_goes_past_ours
   - tests/real/with_istiod/test_addon.py::test_of_two_equal_waypoints_only_the_callers_applies
 selected-entries:
@@ -212,20 +212,20 @@ mirror-key: it says what an attacker can do
 mirror-trust: it describes istiod
 mirror-gaps: says what is not protected
 mirror-port:
-  - tests/unit/mirror/test_mirror_api.py::test_only_reading_with_the_token_is_allowed
+  - tests/unit/addon/mirror_server/test_mirror_api.py::test_only_reading_with_the_token_is_allowed
 mirror-reviews:
-  - tests/unit/mirror/test_mirror_api.py::test_only_reading_with_the_token_is_allowed
+  - tests/unit/addon/mirror_server/test_mirror_api.py::test_only_reading_with_the_token_is_allowed
 mirror-replaced:
   - tests/integration/test_mirrors.py::test_token_and_key_are_replaced_without_a_gap_while_istiod_reads_another_replica
-  - tests/unit/mirror/test_mirror_api.py::test_a_watch_ends_without_an_error_so_that_istiod_does_not_wait
+  - tests/unit/addon/mirror_server/test_mirror_api.py::test_a_watch_ends_without_an_error_so_that_istiod_does_not_wait
 mirror-owner:
-  - tests/unit/derive/test_hostile_link.py::test_a_further_link_takes_nothing_that_is_not_its_own
-  - tests/unit/derive/test_mirror_owners.py::test_a_peer_that_claims_the_id_of_a_failed_one_needs_the_same_pin
+  - tests/unit/addon/test_hostile_link.py::test_a_further_link_takes_nothing_that_is_not_its_own
+  - tests/unit/addon/test_mirror_owners.py::test_a_peer_that_claims_the_id_of_a_failed_one_needs_the_same_pin
 mirror-namespaces:
-  - tests/unit/derive/test_mirror_owners.py::test_an_account_of_a_namespace_that_we_do_not_import_needs_our_consent
+  - tests/unit/addon/test_mirror_owners.py::test_an_account_of_a_namespace_that_we_do_not_import_needs_our_consent
 mirror-size:
-  - tests/unit/derive/test_mirror_limits.py::test_only_the_largest_services_of_a_full_mirror_lose_pods
-  - tests/unit/derive/test_mirror_limits.py::test_long_names_and_many_ports_count_as_bytes
+  - tests/unit/addon/test_mirror_limits.py::test_only_the_largest_services_of_a_full_mirror_lose_pods
+  - tests/unit/addon/test_mirror_limits.py::test_long_names_and_many_ports_count_as_bytes
 rbac-own:
   - tests/integration/test_chart_rights.py::test_the_account_can_do_only_what_the_chosen_features_need
 rbac-lease:
@@ -273,9 +273,9 @@ peer-aliases:
   - tests/unit/derive/test_aliases.py::test_a_peers_alias_is_accepted_only_if_one_of_our_templates_can_make_it
   - tests/unit/derive/test_peers_claims.py::test_a_peer_with_an_older_service_gets_no_alias_of_ours
 peer-steering:
-  - tests/unit/derive/test_steering.py::test_a_peer_takes_no_calls_from_our_ready_pods
-  - tests/unit/derive/test_steering.py::test_our_service_namespace_or_link_may_allow_it
-  - tests/unit/derive/test_steering.py::test_a_link_allows_only_its_own_peer
+  - tests/unit/routing/test_steering.py::test_a_peer_takes_no_calls_from_our_ready_pods
+  - tests/unit/routing/test_steering.py::test_our_service_namespace_or_link_may_allow_it
+  - tests/unit/routing/test_steering.py::test_a_link_allows_only_its_own_peer
 peer-identities:
   - tests/unit/derive/test_global_services.py::test_identities_outside_the_peers_trust_domain_are_refused
 peer-creation-time:
@@ -285,7 +285,7 @@ peer-addresses:
   - tests/unit/derive/test_peers_claims.py::test_a_peers_workload_cannot_have_an_address_of_this_cluster
   - tests/unit/derive/test_outdated_links.py::test_a_peer_cannot_announce_addresses_of_this_cluster
   - tests/unit/derive/test_hostile_peer.py::test_a_peer_changes_nothing_but_the_names_that_it_owns
-  - tests/unit/derive/test_mirror_owners.py::test_istiod_gets_no_pod_of_a_peer_at_the_address_of_our_older_entry
+  - tests/unit/addon/test_mirror_owners.py::test_istiod_gets_no_pod_of_a_peer_at_the_address_of_our_older_entry
 peer-syntax:
   - tests/unit/peering/test_syntax.py::test_each_text_is_refused_cut_or_dropped
 peer-quotas:
@@ -330,9 +330,9 @@ peer-flows:
 traffic-sources:
   - tests/unit/observe/test_ztunnel_counters.py::test_only_ready_ztunnels_of_trusted_accounts_are_read
 policy-digests:
-  - tests/unit/derive/test_differences.py::test_no_name_or_text_of_a_policy_is_sent
-  - tests/unit/derive/test_differences.py::test_only_the_setting_off_withholds_digests
-  - tests/unit/derive/test_differences.py::test_a_peers_further_allow_changes_nothing_that_is_pushed_or_written
+  - tests/unit/status/test_differences.py::test_no_name_or_text_of_a_policy_is_sent
+  - tests/unit/status/test_differences.py::test_only_the_setting_off_withholds_digests
+  - tests/unit/status/test_differences.py::test_a_peers_further_allow_changes_nothing_that_is_pushed_or_written
   - tests/unit/peering/test_digests.py::test_unusable_digests_are_dropped
 peer-text:
   - tests/unit/observe/test_mesh.py::test_the_page_shows_links_of_other_clusters_and_escapes_their_text
@@ -363,28 +363,28 @@ hop-callers:
   - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
 hop-waypoints:
   - tests/integration/test_hop_of_waypoints.py::test_only_a_known_hop_can_name_a_waypoint_and_only_its_real_caller
-  - tests/unit/derive/test_peer_waypoints.py::test_the_hop_leads_no_ztunnel_past_our_policies
+  - tests/unit/addon/test_peer_waypoints.py::test_the_hop_leads_no_ztunnel_past_our_policies
 subset-narrows:
   - tests/integration/test_gateway_subsets.py::test_a_group_opens_no_way_past_a_waypoint_or_export_to
   - tests/integration/test_gateway_subsets.py::test_only_callers_of_our_own_ca_may_use_an_address
 subset-past-waypoint:
   - tests/integration/test_gateway_subsets.py::test_a_group_passes_a_waypoint_without_rules_until_its_first_policy
-  - tests/unit/derive/test_subset_failover.py::test_a_waypoints_first_rule_closes_the_way_past_it_before_the_caller_knows
+  - tests/unit/addon/test_subset_failover.py::test_a_waypoints_first_rule_closes_the_way_past_it_before_the_caller_knows
 subset-labels:
-  - tests/unit/derive/test_subsets.py::test_only_version_and_the_harmless_keys_of_the_owners_subsets_leave_a_cluster
+  - tests/unit/addon/test_subsets.py::test_only_version_and_the_harmless_keys_of_the_owners_subsets_leave_a_cluster
 subset-peer-labels:
   - tests/unit/peering/test_pod_groups.py::test_a_peers_label_that_is_invalid_or_configures_istio_is_dropped
-  - tests/unit/derive/test_subsets.py::test_no_selector_finds_a_peers_pod_by_the_labels_of_a_subset
+  - tests/unit/addon/test_subsets.py::test_no_selector_finds_a_peers_pod_by_the_labels_of_a_subset
 subset-egress:
   - tests/integration/test_gateway_subsets.py::test_a_caller_cannot_reach_a_peer_that_its_egress_policy_forbids
-  - tests/unit/derive/test_subset_policies.py::test_the_gateway_closes_only_the_forbidden_peer_also_to_a_caller_without_a_route
+  - tests/unit/addon/test_subset_policies.py::test_the_gateway_closes_only_the_forbidden_peer_also_to_a_caller_without_a_route
 subset-tenants:
   - tests/unit/gateway/test_subset_addresses.py::test_large_namespaces_leave_addresses_for_another
-  - tests/unit/derive/test_subsets.py::test_the_labels_of_one_namespace_take_only_its_share_of_the_gateway
+  - tests/unit/addon/test_subsets.py::test_the_labels_of_one_namespace_take_only_its_share_of_the_gateway
   - tests/conformance/side_effects/test_with_subsets.py::test_another_teams_edit_moves_no_request
   - tests/unit/gateway/test_subset_addresses.py::test_one_peer_cannot_take_all_addresses_of_a_service
 hop-old-key:
-  - tests/unit/derive/test_hop.py::test_the_hop_admits_the_recent_keys_of_our_ca
+  - tests/unit/standalone/test_hop.py::test_the_hop_admits_the_recent_keys_of_our_ca
   - tests/unit/gateway/test_controller.py::test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_restarts
 hop-revocation:
   - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
@@ -547,7 +547,7 @@ handshake-rate:
   - tests/unit/transport/test_handshakes.py::test_handshakes_have_a_rate_and_addresses_take_turns
   - tests/unit/transport/test_handshakes.py::test_a_peer_connects_and_stays_during_a_flood_from_its_own_address
 log-rate:
-  - tests/unit/mirror/test_mirror_api.py::test_a_refused_request_is_logged_with_its_address_and_without_its_token
+  - tests/unit/addon/mirror_server/test_mirror_api.py::test_a_refused_request_is_logged_with_its_address_and_without_its_token
   - tests/unit/transport/test_handshakes.py::test_failed_handshakes_are_logged_with_their_address_and_only_a_few
   - tests/unit/transport/test_handshakes.py::test_many_addresses_together_cannot_flood_the_log
 document-limits:

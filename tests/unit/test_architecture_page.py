@@ -30,7 +30,9 @@ def test_each_rule_of_routing_names_a_function_of_that_package():
     page = PAGE.partition("### The rules of routing")[2].partition("\n#")[0]
     cells = re.findall(r"^\| \d+ \|.*\| ([^|]*) \|$", page, re.MULTILINE)
     defined = set()
-    for path in (ROOT / "peerd/derive").glob("routing*/*.py"):
+    for path in (
+        to for name in ("routing", "addon", "standalone") for to in (ROOT / "peerd" / name).rglob("*.py")
+    ):
         for node in ast.parse(path.read_text("utf-8")).body:
             if isinstance(node, ast.ClassDef):
                 defined |= {f"{node.name}.{getattr(member, 'name', '')}" for member in node.body}

@@ -11,8 +11,8 @@ from peerd.observe.page import verdicts
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.links import peers
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import Path as Way
-from peerd.publish.gateway_conditions import PeerFacts, _connected
+from peerd.status.gateway_conditions import Path as Way
+from peerd.status.gateway_conditions import PeerFacts, _connected
 from tests.support.builders import page_facts
 from tests.support.builders.checked_facts import cluster, condition, mesh, one, peer_row, replica
 

@@ -3,7 +3,7 @@
 ztunnel never retries a connection, but the gateway's Envoy does. So if a peer dies, the hop sends a new
 connection to another cluster, even while peerd is down. This package decides which links use the hop
 (links.py), which gateway Pods can carry it (replicas.py), and which upstreams the hop's Envoy and the
-ztunnels get (targets.py). The hop's routes come from `peerd.derive.routing`. See docs/optional/local-hop.md.
+ztunnels get (targets.py). The hop's routes come from `peerd.routing`. See docs/optional/local-hop.md.
 
 Example: east has a link to west, and its Gateway `istio-eastwest` gets `peering.peerd.io/local-hop=true`.
 

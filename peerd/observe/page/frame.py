@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from hashlib import sha256
 from urllib.parse import quote
 
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.observe.debug import Snapshot
 from peerd.observe.page.change_list import draw_changes
@@ -17,6 +16,7 @@ from peerd.observe.page.script import REFRESH_SECONDS, SCRIPT
 from peerd.observe.page.style import CSS
 from peerd.observe.page.table import Choice, Table
 from peerd.observe.ztunnels import MissingZtunnel
+from peerd.status.served_names import ServedNames
 
 _STYLE, _SCRIPT = (b64encode(sha256(text.encode()).digest()).decode() for text in (CSS, SCRIPT))
 POLICY = (

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
 from peerd.derive.names.narrow_names import is_narrow
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.limits import CHANGE_NAMES, CHANGES, hit
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Level
@@ -21,7 +20,8 @@ from peerd.observe.page import verdicts
 from peerd.observe.page.verdicts import Paths, badge
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.probe_noise import STANDING_BY
+from peerd.status.probe_noise import STANDING_BY
+from peerd.status.served_names import ServedNames
 
 _LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.INFO}
 _BACK = badge(Level.OK, "back", "it gets its usual calls again")

@@ -7,7 +7,6 @@ from http import HTTPStatus
 from operator import itemgetter
 
 from peerd.derive.local.pod_facts import PodFacts
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.model.federation import ServedName
 from peerd.model.kube.meta import ObjectKey
 from peerd.observe.call import served_for
@@ -23,7 +22,8 @@ from peerd.observe.page.table import Choice
 from peerd.observe.traffic import Traffic
 from peerd.observe.ztunnels import missing_ztunnels
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.gateway_conditions import PathFacts
+from peerd.status.gateway_conditions import PathFacts
+from peerd.status.served_names import ServedNames
 from peerd.xds.core.store import ResourceStore
 
 

@@ -8,7 +8,7 @@ from peerd.observe.page.frame import Facts, document, sentence
 from peerd.observe.page.markup import Content, element, join, name, prose
 from peerd.observe.page.table import Choice, age, badges, draw, fact_list, reasons, section, size
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.gateway_conditions import PathFacts
+from peerd.status.gateway_conditions import PathFacts
 
 
 def peer_view(facts: Facts, peer: PeerSnapshot, path: PathFacts, choice: Choice) -> bytes:

@@ -8,7 +8,6 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 from peerd.derive.names.scope import SHARING_LABEL
-from peerd.derive.routing_reports.served_names import ServedNames
 from peerd.explain.steps import percent
 from peerd.limits import PAGE_NAMES, STATUS_NAMES
 from peerd.model.call_status import CallState
@@ -24,6 +23,7 @@ from peerd.observe.page.table import Choice, Row, Shown, Table, age
 from peerd.observe.page.verdicts import badge
 from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.peers import PeerSnapshot
+from peerd.status.served_names import ServedNames
 
 _ORDINARY = "Ordinary name"
 

@@ -5,7 +5,6 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from peerd.derive.routing_reports.call_status import SEE_PROBLEM
 from peerd.model.call_status import WORKS, CallState, CallStatus
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.federation import ServedName, ServingCluster
@@ -30,8 +29,9 @@ from peerd.observe.traffic import Traffic
 from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.gateway_conditions import Path, PathFacts, connection_problem, path_problem, with_affected
-from peerd.publish.service_conditions import fails_calls
+from peerd.status.call_status import SEE_PROBLEM
+from peerd.status.gateway_conditions import Path, PathFacts, connection_problem, path_problem, with_affected
+from peerd.status.service_conditions import fails_calls
 from peerd.xds.connections import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds

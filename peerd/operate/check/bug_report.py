@@ -22,7 +22,7 @@ from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_name_rows, read_page
 from peerd.operate.trees import Tree, conditions, label
-from peerd.publish.service_conditions import FEDERATED
+from peerd.status.service_conditions import FEDERATED
 
 _MORE_PAGES = ("names", "connections")
 _LOG_LINES, _LOG_BYTES = "5000", "4194304"

@@ -15,7 +15,7 @@ from peerd.operate.check.findings import Line, line_of
 from peerd.operate.pages import NameRow
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import conditions, key_of
-from peerd.publish.service_conditions import BACKEND_CUT_OFF, CALLS_FAIL, MOVED, NO_WAY, ROUTED
+from peerd.status.service_conditions import BACKEND_CUT_OFF, CALLS_FAIL, MOVED, NO_WAY, ROUTED
 
 _NAMED = 5  # the maximum number of names in a finding's text; its details have all
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import msgspec
 from msgspec.structs import replace
 
-from peerd.derive.objects.istiod_flags import NEEDED_FLAGS, flag_problem, istiod_flags
+from peerd.derive.istiod_flags import NEEDED_FLAGS, flag_problem, istiod_flags
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment

@@ -15,8 +15,8 @@ from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.links import Link
 from peerd.operate.pages import Dial
 from peerd.operate.trees import conditions
-from peerd.publish.conditions import CONNECTED
-from peerd.publish.gateway_conditions import Path, PathFacts, path_problem
+from peerd.status.conditions import CONNECTED
+from peerd.status.gateway_conditions import Path, PathFacts, path_problem
 from peerd.transport.dial import Cause, DialStep
 
 _NAMES = {"controlPlane": "control plane", "dataPlane": "gateway"}

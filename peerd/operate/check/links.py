@@ -27,8 +27,8 @@ from peerd.operate.pages import CONTROL_PLANE, MESH, PEERS, MeshRow, PeerRow
 from peerd.operate.times import moment, seconds_of
 from peerd.operate.trees import Tree, annotation, conditions, key_of
 from peerd.peering.core.session import PeerState
-from peerd.publish.conditions import ACCEPTED, CONNECTED, PROGRAMMED, SUCCEEDED
-from peerd.publish.gateway_conditions import connection_problem
+from peerd.status.conditions import ACCEPTED, CONNECTED, PROGRAMMED, SUCCEEDED
+from peerd.status.gateway_conditions import connection_problem
 
 _CONNECT_SECONDS = 120.0  # time for a peerd to reconnect; it tries again after a minute at the latest
 

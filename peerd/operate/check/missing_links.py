@@ -19,7 +19,7 @@ from peerd.model.problems.exports import ReachProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.clusters import peerd_command
 from peerd.operate.trees import Tree, conditions, key_of
-from peerd.publish.service_conditions import REACHABLE
+from peerd.status.service_conditions import REACHABLE
 
 _NO_ENDPOINTS = ReachProblem.SelectorMatchesNothing.reason
 _CODES = frozenset(each.code for each in AREAS[ReachProblem] if each.reason == _NO_ENDPOINTS)

@@ -23,8 +23,8 @@ from peerd.operate.check.missing_links import with_missing_links
 from peerd.operate.check.problems import finding_of
 from peerd.operate.overview import BASICS
 from peerd.operate.trees import Tree, conditions, key_of, label
-from peerd.publish.conditions import PROBLEM
-from peerd.publish.service_conditions import (
+from peerd.status.conditions import PROBLEM
+from peerd.status.service_conditions import (
     CALLS_FAIL,
     CONFLICT,
     FEDERATED,
@@ -35,7 +35,7 @@ from peerd.publish.service_conditions import (
     WAITING,
     condition_of,
 )
-from peerd.publish.shared_services import BAD_STATUS, level_of
+from peerd.status.shared_services import BAD_STATUS, level_of
 
 _WORKS = {
     CONFLICT: "the service",

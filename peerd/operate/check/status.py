@@ -22,9 +22,9 @@ from peerd.operate.links import Link, problem_of
 from peerd.operate.overview import BASICS
 from peerd.operate.times import age, moment, seconds_of
 from peerd.operate.trees import annotation, conditions
-from peerd.publish.conditions import ACCEPTED, CONNECTED, DATA_PLANE
-from peerd.publish.gateway_conditions import drained_in
-from peerd.publish.shared_services import VERDICTS
+from peerd.status.conditions import ACCEPTED, CONNECTED, DATA_PLANE
+from peerd.status.gateway_conditions import drained_in
+from peerd.status.shared_services import VERDICTS
 
 _MOST_PEERS, _MOST_PROBLEMS, _MOST_COMMANDS, _VERSION_WIDTH = 8, 5, 3, 30
 _COLUMNS = ("PEER", "HEALTH", "LINK", "SERVICES", "VERSION", "RTT", "LOSS")

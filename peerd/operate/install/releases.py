@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from peerd import __version__
-from peerd.derive.objects.istiod_flags import installed_flags
+from peerd.derive.istiod_flags import installed_flags
 from peerd.model.record import Record
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError
 from peerd.operate.plan.steps import Release

@@ -12,7 +12,7 @@ from peerd.operate.join.live import Live, read_objects
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.plan.steps import Action, Later, Wait, Write, patch
 from peerd.operate.trees import Tree, key_of
-from peerd.publish.gateway_conditions import service_addresses
+from peerd.status.gateway_conditions import service_addresses
 
 _PAGE = "docs/platform/load-balancers.md"
 _INTERNAL, _ORDINARY = "an internal load balancer", "an ordinary load balancer"

@@ -6,7 +6,7 @@ from peerd.model.address import ip_family
 from peerd.operate.join import values
 from peerd.operate.join.live import read_objects
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
-from peerd.publish.gateway_conditions import service_addresses
+from peerd.status.gateway_conditions import service_addresses
 
 _OF_AWS = "service.beta.kubernetes.io/aws-load-balancer-ip-address-type"
 

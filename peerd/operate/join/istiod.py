@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from peerd.derive.objects.istiod_flags import NEEDED_FLAGS, Flag, flag_problem
+from peerd.derive.istiod_flags import NEEDED_FLAGS, Flag, flag_problem
 from peerd.model.documents import write_yaml
 from peerd.model.kube.core import DeployedContainer
 from peerd.operate.check.facts import containers, variable

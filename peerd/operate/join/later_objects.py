@@ -7,6 +7,7 @@ from uuid import uuid4
 
 import msgspec
 
+from peerd.addon.mirror_server.secret import LABELS
 from peerd.gateway import parameters
 from peerd.gateway.manifests import Installation, ParameterError, merge, workloads
 from peerd.kube.base import ApiError
@@ -21,7 +22,6 @@ from peerd.kube.resources import (
     SERVICE_ACCOUNT,
     Resource,
 )
-from peerd.mirror.secret import LABELS
 from peerd.model.config import ENVOY_IMAGE
 from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL

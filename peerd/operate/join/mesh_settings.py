@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 
+from peerd.derive.istiod_flags import COMPLIANCE_POLICY, ONLY_TLS_1_2, WITHOUT_TLS_1_3
 from peerd.derive.names.scope import SHARING_LABEL, is_global_by_rule
 from peerd.derive.names.takeover_rules import sharing_rules
-from peerd.derive.objects.istiod_flags import COMPLIANCE_POLICY, ONLY_TLS_1_2, WITHOUT_TLS_1_3
 from peerd.kube.resources import ROOTS_CONFIG_MAP
 from peerd.model.keys import ISTIO_GLOBAL
 from peerd.model.kube.meta import LabelSelector

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.derive.objects.istiod_flags import selects_entries
+from peerd.derive.istiod_flags import selects_entries
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.kube import resources
 from peerd.kube.base import FORBIDDEN, ApiError

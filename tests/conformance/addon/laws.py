@@ -10,7 +10,7 @@ Each exception is an `Excuse` in excuses.py or wanted.py.
 import re
 from collections import Counter
 
-from peerd.publish.service_conditions import ROUTED, service_conditions
+from peerd.status.service_conditions import ROUTED, service_conditions
 from tests.conformance.addon.combined import DEAD, DRAINED
 from tests.conformance.addon.excuses import Excuses
 from tests.conformance.addon.followed import follow

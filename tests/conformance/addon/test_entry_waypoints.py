@@ -4,7 +4,7 @@ from collections import defaultdict
 
 import pytest
 
-from peerd.mirror.manifests import manifest
+from peerd.addon.mirror_server.manifests import manifest
 from peerd.model.address import Workload
 from peerd.model.changes import MirrorSyncChange
 from peerd.model.mirror import IDENTITIES, LOCAL, WEIGHTED, MirrorWaypoint

@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.mirror import api
+from peerd.addon.mirror_server import api
 from peerd.model.ingress import calls_other_networks
 from tests.support.builders.attached import labelled
 from tests.support.builders.kube_objects import HTTP, namespace, pod, service

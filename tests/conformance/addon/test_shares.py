@@ -7,10 +7,10 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.routing import steering_policies
 from peerd.model.routing import Health
 from peerd.model.steering import read_steering
-from peerd.publish.service_conditions import ROUTED, service_conditions
+from peerd.routing import steering_policies
+from peerd.status.service_conditions import ROUTED, service_conditions
 from tests.conformance.addon.ports import PortWishes
 from tests.conformance.addon.proxies import Callers, RealCallers
 from tests.conformance.addon.situations import CLUSTER, SEEDS, SERVICES, RandomMesh

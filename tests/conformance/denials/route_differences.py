@@ -4,7 +4,7 @@ The judge only sees whether a numbered request reaches west's Pods. So the heade
 number, and its proxy has no Pod: a request that arrives with its number has skipped west's route.
 
 No policy names a caller, and no backend is shared. With either, requests fail instead of entering west's
-waypoint, which tests/unit/derive/test_owners_rules.py and test_route_differences.py check.
+waypoint, which tests/unit/addon/test_owners_rules.py and test_route_differences.py check.
 """
 
 from dataclasses import replace

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass, field
 
-from peerd.derive.objects.istiod_flags import installed_flags
-from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
+from peerd.addon.mirror_server.kubeconfigs import IDENTITY_MIRROR
+from peerd.derive.istiod_flags import installed_flags
 from peerd.model.keys import AUTO_ALLOCATE
 from peerd.model.mirror import IDENTITIES
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT, LISTENER, ROUTE

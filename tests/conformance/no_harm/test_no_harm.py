@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from peerd.mirror.manifests import manifest
+from peerd.addon.mirror_server.manifests import manifest
 from tests.conformance.no_harm import meshes
 from tests.conformance.no_harm.allowed import ALLOWED
 from tests.conformance.no_harm.judge import UNLABELLED, judge

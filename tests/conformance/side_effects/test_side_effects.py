@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from peerd.derive.routing import shares
+from peerd.routing import shares
 from tests.conformance.side_effects import edits, neighbours
 from tests.conformance.side_effects.clusters import Clusters
 from tests.conformance.side_effects.judge import Breach, Case, cases_of, faults_of, judge, shrunk

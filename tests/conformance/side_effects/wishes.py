@@ -3,10 +3,10 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from peerd.derive.routing.shares import Backend, Rank, shares
 from peerd.model.dangers import Verdict
 from peerd.model.routing import OWN_CLUSTER
 from peerd.model.steering import Steering
+from peerd.routing.shares import Backend, Rank, shares
 from tests.conformance.side_effects.exceptions import min_ready, recovering_peer
 from tests.conformance.side_effects.judge import Breach, Loads, breach_of, cases_of, is_of_neighbours
 from tests.conformance.side_effects.loads import FAILS, NO_ANSWER, Call, Load

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.model.routing import Reason
-from peerd.publish.service_conditions import ROUTED, service_conditions
+from peerd.status.service_conditions import ROUTED, service_conditions
 from tests.conformance.standalone.random_meshes import SERVICES, RandomMesh, shares
 from tests.support.builders.drafts import EAST
 from tests.support.oracles.ztunnel_choice import Ztunnel
@@ -52,7 +52,5 @@ def test_the_status_names_the_clusters_that_ztunnels_call(seed):
 
 
 def test_the_judge_notices_a_status_that_ignores_what_ztunnels_prefer(monkeypatch):
-    monkeypatch.setattr(
-        "peerd.derive.routing_reports.nearest_clusters.NearestClusters._routes", lambda *_: None
-    )
+    monkeypatch.setattr("peerd.standalone.nearest_clusters.NearestClusters._routes", lambda *_: None)
     assert any("Routed names" in fault for fault in faults(RandomMesh(0)))

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
+from peerd.addon.mirror_server.kubeconfigs import IDENTITY_MIRROR
 from tests.real import faults, istio
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm

@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 import yaml
 
-from peerd.publish.conditions import PROBLEM
+from peerd.status.conditions import PROBLEM
 from tests.real import load
 from tests.real.clusters import NAMESPACE, at_once, conditions, until
 from tests.real.joined.recordings import recording

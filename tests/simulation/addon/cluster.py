@@ -8,11 +8,11 @@ from unittest import mock
 
 from msgspec.structs import replace
 
+from peerd.addon.mirror_server import api
 from peerd.app.kube import join
 from peerd.app.parts import Parts
 from peerd.app.peerd import Peerd
 from peerd.kube.base import ApiUnreachableError
-from peerd.mirror import api
 from peerd.model.mode import RunMode
 from tests.simulation.addon.http import HttpServer
 from tests.simulation.cluster import SimCluster

@@ -8,11 +8,11 @@ from random import Random
 from types import SimpleNamespace
 from unittest import mock
 
+from peerd.addon.mirror_server import kubeconfigs
 from peerd.app import port_override
 from peerd.identity import external_ca, pem
 from peerd.identity.certificate_client import CertificateError, read_identity
 from peerd.identity.own_certificate import OwnTls, identity_certificate
-from peerd.mirror import kubeconfigs
 from peerd.model.mirror import PortOverride
 from tests.simulation.addon.checks import IstiodChecks
 from tests.simulation.addon.cluster import AddonCluster

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from peerd.derive.objects.istiod_flags import istiod_flags
+from peerd.derive.istiod_flags import istiod_flags
 from peerd.model.kube.core import Deployment
 
 MULTI_NETWORK = "AMBIENT_ENABLE_MULTI_NETWORK"

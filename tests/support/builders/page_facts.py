@@ -12,7 +12,7 @@ from peerd.peering.core.importer import ImportCounts
 from peerd.peering.core.resources import encode_view
 from peerd.peering.core.session import PeerState, PeerStatus
 from peerd.peering.peers import PeerSnapshot, PeerTraffic
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from peerd.xds.connections import TypeView
 from peerd.xds.core.protobuf import decode_frame
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from peerd.app.parts import SystemClock
-from peerd.derive.objects.istiod_flags import installed_flags
+from peerd.derive.istiod_flags import installed_flags
 from peerd.identity import ca_create
 from peerd.identity.authentication import by_token, chain
 from peerd.identity.ca_bundle import load_bundle

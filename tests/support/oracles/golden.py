@@ -6,10 +6,10 @@ from pathlib import Path
 from google.protobuf import json_format
 
 from peerd.api.istio import security_pb2, workload_pb2
-from peerd.derive.world import World
 from peerd.model.changes import ObjectChange
 from peerd.model.mesh import Settings
 from peerd.sources.manifests import parse
+from peerd.world import World
 from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload
 

@@ -3,7 +3,7 @@
 from collections import Counter
 from functools import partial
 
-from peerd.mirror.manifests import manifest
+from peerd.addon.mirror_server.manifests import manifest
 from peerd.model.address import Workload, ip_text
 from peerd.model.changes import IstiodChange, ObjectChange
 from peerd.model.generated import Istiod, IstiodFlags

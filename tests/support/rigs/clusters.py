@@ -5,7 +5,6 @@ from typing import Any
 import msgspec
 
 from peerd.derive.addresses import choose_allocation
-from peerd.derive.world import World
 from peerd.model.address import Service, Workload
 from peerd.model.changes import (
     AllocationChange,
@@ -23,6 +22,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.publish.generated_manifests import manifest, written_weight
+from peerd.world import World
 from tests.support.builders import kube_objects
 from tests.support.oracles.advice import needs_istiod
 from tests.support.oracles.ztunnel_rules import world_violations

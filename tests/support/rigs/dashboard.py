@@ -16,7 +16,7 @@ from peerd.observe.http import HttpServer
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import Path, PathFacts
+from peerd.status.gateway_conditions import Path, PathFacts
 from tests.support.builders.page_facts import NOW, peer, snapshot, stream
 from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import BY_RULE, IN_MESH

@@ -26,7 +26,7 @@ from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.model.steps import run_to_end
 from peerd.publish.generated_manifests import manifest
-from peerd.publish.service_conditions import list_clusters, service_conditions
+from peerd.status.service_conditions import list_clusters, service_conditions
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.store import ResourceStore

@@ -12,7 +12,7 @@ from peerd.observe.page.history import History
 from peerd.observe.page.page import page
 from peerd.observe.page.table import Choice
 from peerd.observe.problems import in_view_of_calls
-from peerd.publish.service_conditions import ROUTED
+from peerd.status.service_conditions import ROUTED
 from tests.support.builders.checked_facts import cluster, replica
 from tests.support.builders.page_facts import snapshot
 from tests.support.oracles.html_page import read_page

@@ -13,8 +13,8 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.importer import ImportCounts
 from peerd.peering.core.session import PeerState, PeerStatus
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.gateway_conditions import Path, PathFacts
 from peerd.sources.kubernetes import KubernetesSource
+from peerd.status.gateway_conditions import Path, PathFacts
 from tests.simulation.loop import SimClock
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.storage import Definition

@@ -7,7 +7,7 @@ from peerd.model.address import ip_text
 from peerd.model.changes import ProbeChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, Probed, ProbedAddress
-from peerd.publish.service_conditions import ROUTED, service_conditions
+from peerd.status.service_conditions import ROUTED, service_conditions
 from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.rigs.clusters import Cluster, node, pod, put, remote_gateway, service, system

@@ -14,9 +14,9 @@ from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import Path, PathFacts, PeerFacts
-from peerd.publish.service_conditions import TIMED_BY_REASON
 from peerd.publish.status_publisher import PEERD_CONDITIONS, StatusPublisher
+from peerd.status.gateway_conditions import Path, PathFacts, PeerFacts
+from peerd.status.service_conditions import TIMED_BY_REASON
 from tests.support.fakes.fake_objects import FakeObjects
 from tests.support.fakes.stepping import SteppedTime
 

@@ -1,12 +1,12 @@
 """A cluster with several tenants, to test how one tenant can affect what the others see."""
 
 from peerd.derive.addresses import choose_allocation
-from peerd.derive.world import World
 from peerd.model.address import Service, Workload, ip_text
 from peerd.model.changes import AllocationChange, IstiodChange, TrustChange
 from peerd.model.federation import Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.mesh import Settings
+from peerd.world import World
 from tests.support.builders import kube_objects
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel

@@ -6,7 +6,7 @@ from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, service_payload
-from peerd.publish.service_conditions import service_conditions
+from peerd.status.service_conditions import service_conditions
 from tests.support.builders import audiences
 from tests.support.builders.attached import (
     HTTP,

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from peerd.derive.world import World
 from peerd.model.changes import (
     AllocationChange,
     Change,
@@ -19,7 +18,8 @@ from peerd.model.changes import (
     WrittenWeightChange,
 )
 from peerd.model.mesh import Settings
-from peerd.publish.call_watch import CallWatch
+from peerd.status.call_watch import CallWatch
+from peerd.world import World
 
 
 class Inputs:

@@ -6,11 +6,11 @@ from contextlib import asynccontextmanager
 import pytest
 
 from peerd.app.pipeline import Pipeline
-from peerd.derive.world import World
 from peerd.limits import NEW_SERVICES_S
 from peerd.model.mesh import Settings
 from peerd.model.resource import ADDRESS
 from peerd.transport.tasks import Slice
+from peerd.world import World
 from tests.support.rigs.clusters import gone, pod, service
 from tests.support.rigs.delta import ztunnel_store
 from tests.support.rigs.virtual import virtual

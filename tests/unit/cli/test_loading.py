@@ -12,7 +12,7 @@ _PROGRAM = """import atexit, gc, sys
 from peerd.cli.main import main
 atexit.register(lambda: print(gc.isenabled(), *sys.modules))
 main()"""
-_RARELY_NEEDED = {"kubernetes_asyncio", "peerd.derive.world", "peerd.operate.join.plans", "peerd.app", "grpc"}
+_RARELY_NEEDED = {"kubernetes_asyncio", "peerd.world", "peerd.operate.join.plans", "peerd.app", "grpc"}
 
 
 @pytest.mark.parametrize("line", ["status", "check", "explain reviews --from client"])

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from peerd.model.service_details import DETAILS
 from peerd.operate.check.control_planes import writer
 from peerd.operate.check.facts import ClusterFacts, ReplicaFacts
-from peerd.publish.conditions import CONNECTED, DATA_PLANE
-from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
+from peerd.status.conditions import CONNECTED, DATA_PLANE
+from peerd.status.service_conditions import FEDERATED, REACHABLE, ROUTED
 from tests.support.builders.checked_facts import (
     HOURS_AGO,
     NOW,

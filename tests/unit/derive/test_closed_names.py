@@ -9,7 +9,7 @@ from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.kube.attached import ALL_UNREADABLE, Attached
 from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, service_payload
-from peerd.publish.service_conditions import REACHABLE, ROUTED, service_conditions
+from peerd.status.service_conditions import REACHABLE, ROUTED, service_conditions
 from tests.support.builders.attached import (
     HOST,
     ORDINARY,

@@ -10,7 +10,7 @@ from peerd.model.forms import ConfigError
 from peerd.model.mode import RunMode
 from peerd.model.routing import Affected
 from peerd.peering.core.resources import decode_federated_service, service_payload
-from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED, service_conditions
+from peerd.status.service_conditions import FEDERATED, REACHABLE, ROUTED, service_conditions
 from tests.support.builders import attached, kube_objects
 from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs import explained

@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.derive.objects.istiod_limits import check_flags
+from peerd.addon.reports.istiod_limits import check_flags
 from peerd.model.generated import IstiodFlags
 from tests.support.builders.istiod import MULTI_NETWORK, deployment, read
 

@@ -6,10 +6,10 @@ from types import FunctionType
 
 import msgspec
 
-from peerd.derive.world import World
 from peerd.model import keys
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
+from peerd.world import World
 from tests.support.builders import kube_objects
 from tests.support.rigs.bare_istiod.objects import with_slice
 from tests.support.rigs.clusters import namespace, put

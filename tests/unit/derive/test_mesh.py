@@ -3,12 +3,12 @@
 import pytest
 
 from peerd.derive.local.mesh import parse_mesh
-from peerd.derive.world import World
 from peerd.model.authorization import PolicyScope
 from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import LabelRequirement, LabelSelector, ObjectMeta
 from peerd.model.mesh import MeshConfig, ScopeRule, Settings
 from peerd.model.mode import RunMode
+from peerd.world import World
 from tests.support.reported import Reported
 from tests.support.rigs.clusters import config_map, namespace, pod, service, system
 from tests.support.rigs.derived import diagnostics, workload

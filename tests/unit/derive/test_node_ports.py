@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from peerd.derive.world import World
 from peerd.model.mesh import Settings
+from peerd.world import World
 from tests.support.rigs.derived import changes, derive
 from tests.support.rigs.worlds import finish
 

@@ -9,7 +9,7 @@ from peerd.limits import COMPARED_RULES
 from peerd.model.mode import RunMode
 from peerd.model.routing import Reason
 from peerd.peering.core.resources import decode_federated_service, service_payload
-from peerd.publish.service_conditions import ROUTED, service_conditions
+from peerd.status.service_conditions import ROUTED, service_conditions
 from tests.support.builders import attached
 from tests.support.builders.kube_objects import pod as pod_tree
 from tests.support.builders.network_policies import network_policy

@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from peerd.derive.world import World
 from peerd.model.address import NetworkMode, Workload
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
+from peerd.world import World
 from tests.support.builders.kube_objects import service
 from tests.support.rigs.clusters import Cluster, put_all
 from tests.support.rigs.derived import changes, derive

@@ -8,7 +8,7 @@ import pytest
 
 from peerd.model.changes import IstiodChange
 from peerd.model.mode import RunMode
-from peerd.publish.service_conditions import service_conditions
+from peerd.status.service_conditions import service_conditions
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.through_istiod import SAFE
 from tests.support.rigs.addon import BY_RULE, IN_MESH, ORDINARY, mesh_of, ours

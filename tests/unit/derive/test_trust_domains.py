@@ -3,12 +3,12 @@
 import pytest
 
 from peerd.derive.policy.admission import Connection, verdict
-from peerd.derive.world import World
 from peerd.model.address import Workload
 from peerd.model.changes import TrustChange
 from peerd.model.federation import ListedDomain, Trust
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
+from peerd.world import World
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
 from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, config_map, gone, namespace, remote_gateway, system

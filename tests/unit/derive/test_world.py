@@ -2,12 +2,12 @@
 
 import pytest
 
-from peerd.derive.world import World
 from peerd.limits import POD_SHAPES
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import Pod, PodStatus
 from peerd.model.kube.meta import KubeObject, ObjectKey, ObjectMeta
 from peerd.model.mesh import Settings
+from peerd.world import World
 from tests.support.oracles.golden import cases, derive, input_of
 from tests.support.rigs.worlds import Seen, finish
 

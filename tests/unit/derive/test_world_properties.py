@@ -6,10 +6,10 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from peerd.derive.world import World
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
+from peerd.world import World
 from tests.support.builders.random_worlds import histories, populated, settings_of_worlds, worlds
 from tests.support.oracles.ztunnel_rules import world_violations
 from tests.support.rigs.clusters import pod, service

@@ -3,7 +3,7 @@
 import pytest
 
 from peerd.model.keys import BRIDGE
-from peerd.publish.service_conditions import REACHABLE, service_conditions
+from peerd.status.service_conditions import REACHABLE, service_conditions
 from tests.support.builders.kube_objects import kube_object, service
 from tests.support.rigs.explained import GLOBAL, NAME, changed, in_west, outcome, server
 

@@ -7,7 +7,7 @@ from peerd.model.changes import ProbeChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import Health, PathQuality, Probed, ProbedAddress
-from peerd.publish.service_conditions import ROUTED, service_conditions
+from peerd.status.service_conditions import ROUTED, service_conditions
 from tests.support.builders.attached import ORDINARY, route, to, waypoint
 from tests.support.builders.kube_objects import HTTP, pod, service
 from tests.support.rigs.addon import BY_RULE, GUARDED

@@ -13,7 +13,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import Health, Probed
 from peerd.operate.check.problems import finding_of
-from peerd.publish.service_conditions import REACHABLE, ROUTED, service_conditions
+from peerd.status.service_conditions import REACHABLE, ROUTED, service_conditions
 from tests.support.builders.kube_objects import kube_object, namespace, pod, service
 from tests.support.rigs.clusters import put
 from tests.support.rigs.explained import CLIENT, Mesh, changed, outcome, server

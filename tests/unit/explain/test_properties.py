@@ -8,7 +8,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from peerd.derive.policy.admission import Connection, admission
-from peerd.derive.world import World
 from peerd.explain.facts import Call, Served
 from peerd.explain.steps import Result, StepKind
 from peerd.explain.trace import explain
@@ -16,6 +15,7 @@ from peerd.explain.view import View
 from peerd.model.address import Locality, Mode, Service, TunnelProtocol, Workload, ip_text, parse_ip
 from peerd.model.identity import SpiffeId
 from peerd.model.mesh import Settings
+from peerd.world import World
 from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.builders.random_objects import one_of
 from tests.support.builders.random_worlds import populated

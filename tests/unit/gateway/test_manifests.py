@@ -15,7 +15,7 @@ from peerd.gateway.manifests import (
 )
 from peerd.kube.resources import AUTOSCALER, DEPLOYMENT, DISRUPTION_BUDGET, SERVICE
 from peerd.limits import GATEWAY_TRUST_BYTES, hits
-from peerd.publish.gateway_conditions import GatewayFacts, gateway_status, service_addresses
+from peerd.status.gateway_conditions import GatewayFacts, gateway_status, service_addresses
 from tests.support.rigs.gateway_objects import INSTALLATION
 from tests.unit.gateway.gateways import gateway, only
 

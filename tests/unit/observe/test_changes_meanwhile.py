@@ -12,7 +12,6 @@ from random import Random
 
 import pytest
 
-from peerd.derive.world import World
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.model.printable import json_lines
@@ -23,7 +22,8 @@ from peerd.observe.differences import differences_page
 from peerd.observe.names import names_page
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
-from peerd.publish.gateway_conditions import Path, PathFacts
+from peerd.status.gateway_conditions import Path, PathFacts
+from peerd.world import World
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.store import ResourceStore
@@ -56,7 +56,9 @@ class Churn:
 
     def interrupt(self, frame, _event, _argument):
         """Trace each call, and each line of the code that reads tables."""
-        reads_tables = frame.f_globals["__name__"].startswith("peerd.derive.")
+        reads_tables = frame.f_globals["__name__"].startswith(
+            ("peerd.derive.", "peerd.routing.", "peerd.status.", "peerd.addon.", "peerd.standalone.")
+        )
         if self.random.random() < (0.01 if reads_tables else 0.0005):
             self.step()
         return self.interrupt if reads_tables else None

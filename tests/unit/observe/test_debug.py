@@ -22,7 +22,7 @@ from peerd.observe.metrics import render_metrics
 from peerd.peering.core.importer import ImportCounts
 from peerd.peering.core.session import PeerState, PeerStatus
 from peerd.peering.peers import PeerSnapshot, PeerTraffic
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from peerd.xds.connections import HistogramView, TypeView
 
 PEER = PeerSnapshot(

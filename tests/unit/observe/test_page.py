@@ -19,7 +19,7 @@ from peerd.observe.page.style import CSS
 from peerd.observe.page.table import Choice, size
 from peerd.observe.traffic import Traffic
 from peerd.peering.core.session import PeerEvent, PeerState, PeerStatus, next_status
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from tests.support.builders.page_facts import DAY, HEALTHY, NAMES, NOW, Names, name, peer, snapshot, stream
 from tests.support.oracles.html_page import read_page
 

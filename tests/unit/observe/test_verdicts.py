@@ -17,7 +17,7 @@ from peerd.observe.debug import CertificatesView, PublishingView
 from peerd.observe.mesh import mesh
 from peerd.observe.page import own_cluster, verdicts
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from peerd.xds.connections import TypeView
 from tests.support.builders.page_facts import DAY, NOW, certificate, name, peer, snapshot, stream
 

@@ -13,7 +13,7 @@ from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
 from peerd.observe.page.verdicts import Paths
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import Path, PathFacts
+from peerd.status.gateway_conditions import Path, PathFacts
 from tests.support.builders import kube_objects
 from tests.support.builders.page_facts import NOW, peer, snapshot, stream
 from tests.support.oracles.html_page import read_page

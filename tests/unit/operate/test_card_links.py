@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from peerd.cli.main import main
 from peerd.model.keys import ISSUER
 from peerd.operate.trees import annotation
-from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
+from peerd.status.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
 from tests.support.fakes.running_istio import Meshes, make_cluster_ca, recorded, root, secret, tree_of
 from tests.unit.operate.joining import JOIN, refusal, succeed
 

@@ -3,12 +3,12 @@
 import msgspec
 import pytest
 
-from peerd.derive.routing_reports.call_status import status_of
 from peerd.model.diagnostic import Level
 from peerd.model.federation import FederatedName, ServedName
 from peerd.model.routing import CallShare, ClusterRoute, Reason, effect_of
 from peerd.operate.check.calls import calls
 from peerd.operate.check.catalogue import Check
+from peerd.status.call_status import status_of
 from tests.support.builders.checked_facts import cluster, mesh, one, problems, replica
 
 STANDBY = ClusterRoute("south", "istio-system/south", CallShare(Reason.FARTHER))

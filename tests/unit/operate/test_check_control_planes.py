@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from peerd.derive.objects.istiod_flags import installed_flags
+from peerd.derive.istiod_flags import installed_flags
 from peerd.model.diagnostic import Level
 from peerd.model.mirror_secret import MirrorsView, MirrorView
 from peerd.operate.check import control_planes

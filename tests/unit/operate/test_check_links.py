@@ -8,7 +8,7 @@ from peerd.model.problems.links import LinkProblem
 from peerd.operate.check import links
 from peerd.operate.check.catalogue import CHECKS
 from peerd.operate.check.facts import with_gateway_owners
-from peerd.publish.service_conditions import FEDERATED
+from peerd.status.service_conditions import FEDERATED
 from tests.support.builders.checked_facts import (
     HOURS_AGO,
     SECONDS_AGO,

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
+from peerd.status.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.running_istio import (
     REMOTE,

@@ -9,8 +9,8 @@ from click.testing import CliRunner
 from peerd.cli.main import main
 from peerd.operate.check.services import services
 from peerd.operate.install import readiness
-from peerd.publish.gateway_conditions import GatewayFacts, gateway_status
-from peerd.publish.service_conditions import FEDERATED, service_conditions
+from peerd.status.gateway_conditions import GatewayFacts, gateway_status
+from peerd.status.service_conditions import FEDERATED, service_conditions
 from tests.support.builders import checked_facts as facts
 from tests.support.builders import kube_objects
 from tests.support.fakes.running_istio import SYSTEM, Meshes, recorded, self_signed

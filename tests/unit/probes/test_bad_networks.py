@@ -13,7 +13,7 @@ from peerd.model.routing import Health, ProbedLink
 from peerd.probes.base import SynCount
 from peerd.probes.checks import NO_ANSWER
 from peerd.probes.gateway_checks import GatewayChecks
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from tests.unit.probes.virtual import REFUSE, VANISH, WEST, A, B, Rig, path, with_rig
 
 seeds = pytest.mark.parametrize("seed", range(2))

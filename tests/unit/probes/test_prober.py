@@ -8,7 +8,7 @@ from peerd.limits import PROBED_ADDRESSES, PROBES, hits
 from peerd.model.federation import Answers
 from peerd.model.routing import Health, ProbedAddress
 from peerd.probes.base import ProbeError
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from tests.unit.probes.virtual import IDENTITY, REFUSE, VANISH, WEST, A, B, path, with_rig
 
 

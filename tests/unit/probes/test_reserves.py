@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from peerd.limits import TOLD_GATEWAYS
 from peerd.model.address import GatewayAddress
-from peerd.publish.gateway_conditions import path_problem
+from peerd.status.gateway_conditions import path_problem
 from tests.unit.probes.virtual import REFUSE, VANISH, A, path, with_rig
 
 RESERVES = [f"198.51.100.{number}" for number in range(1, 121)]

@@ -7,7 +7,7 @@ import pytest
 
 from peerd.limits import PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, hits
 from peerd.model.routing import Health, ProbedLink
-from peerd.publish.gateway_conditions import Path
+from peerd.status.gateway_conditions import Path
 from tests.unit.probes.virtual import REFUSE, VANISH, WEST, A, B, path, with_rig
 
 STRANGER = ("spiffe://cluster.local/ns/x/sa/y",)

@@ -4,7 +4,7 @@ import pytest
 
 from peerd.kube.base import Response
 from peerd.model.mode import RunMode
-from peerd.publish.service_conditions import service_conditions
+from peerd.status.service_conditions import service_conditions
 from tests.support.builders.attached import HOST, SERVER, TO_SERVICE, policy, reviews, waypoint
 from tests.support.builders.kube_objects import namespace
 from tests.support.reported import Reported

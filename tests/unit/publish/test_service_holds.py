@@ -9,9 +9,9 @@ from peerd.limits import FAULT_REWRITES, PROMPT_STATUSES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.routing import CallShare, ClusterRoute, Reason
-from peerd.publish.conditions import DATA_PLANE, PROBLEM
-from peerd.publish.gateway_conditions import Path, PathFacts
-from peerd.publish.service_conditions import REACHABLE, ROUTED
+from peerd.status.conditions import DATA_PLANE, PROBLEM
+from peerd.status.gateway_conditions import Path, PathFacts
+from peerd.status.service_conditions import REACHABLE, ROUTED
 from tests.support.rigs.addon import BY_RULE, Addon
 from tests.support.rigs.clusters import service
 from tests.support.rigs.routing import FAILING, GOOD, RECOVERING, pods

@@ -9,8 +9,8 @@ from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecor
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.routing import CallShare, ClusterRoute, Effect, Reason
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
-from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
+from peerd.status.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
+from peerd.status.service_conditions import FEDERATED, REACHABLE, ROUTED
 from tests.support.rigs.statuses import KEY, NAME, WEST, StatusRig
 
 PROBLEM = "peering.peerd.io/Problem"

@@ -33,6 +33,6 @@ def test_it_follows_a_failed_probe_to_the_mirrors(capsys):
     main(["peer-down"])
     touched = capsys.readouterr().out
     main([])
-    assert "peerd.derive.mirrors" in touched
+    assert "peerd.addon.mirrors" in touched
     assert "peerd.derive.policy" not in touched
     assert "peerd.derive.policy" in capsys.readouterr().out

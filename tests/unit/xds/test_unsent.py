@@ -5,9 +5,9 @@ import asyncio
 from hypothesis import given, settings
 
 from peerd.app.pipeline import Pipeline
-from peerd.derive.world import World
 from peerd.model.mesh import Settings
 from peerd.model.resource import ADDRESS, AUTHORIZATION
+from peerd.world import World
 from peerd.xds.core import address
 from peerd.xds.core.store import ResourceStore
 from tests.support.builders.random_worlds import histories

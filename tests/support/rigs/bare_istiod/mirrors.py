@@ -7,9 +7,15 @@ from base64 import b64encode
 from collections.abc import Mapping
 from typing import Self
 
-from peerd.mirror.api import MirrorApi
-from peerd.mirror.kubeconfigs import OWN_MIRRORS, SecretEntry, kubeconfig, mirror_name, new_credentials
-from peerd.mirror.store import MirrorStore
+from peerd.addon.mirror_server.api import MirrorApi
+from peerd.addon.mirror_server.kubeconfigs import (
+    OWN_MIRRORS,
+    SecretEntry,
+    kubeconfig,
+    mirror_name,
+    new_credentials,
+)
+from peerd.addon.mirror_server.store import MirrorStore
 from peerd.model.mirror import Mirrored, MirrorKey
 from peerd.model.mirror_secret import mirror_secret
 from peerd.operate.trees import Tree

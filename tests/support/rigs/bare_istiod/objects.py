@@ -1,6 +1,6 @@
 """Objects for a bare API server, where no controller makes EndpointSlices or the Pods of a Gateway."""
 
-from peerd.derive.objects.istiod_flags import installed_flags
+from peerd.derive.istiod_flags import installed_flags
 from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer
 from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object, namespace, pod, service

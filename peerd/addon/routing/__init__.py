@@ -1,0 +1,1 @@
+"""Encodes the shares of peerd/routing as the endpoints and whole weights that istiod can express."""

@@ -1,0 +1,162 @@
+"""Makes one endpoint for each peer of a global name that Envoys call, in mode addon.
+
+istiod gives a ServiceEntry no endpoints of a mirror, so these become WorkloadEntries. While another peer
+serves the hostname too, a WorkloadEntry is in a network whose gateway leaves the mirror when the peer fails.
+The WorkloadEntry then stays as it is, so a fail-over needs no write. Behind a local hop, not even the gateway
+changes.
+"""
+
+from collections.abc import Sequence
+from itertools import takewhile
+
+from msgspec.structs import astuple, replace
+
+from peerd.addon.mirrors.endpoint_groups import Spread
+from peerd.addon.mirrors.networks import private_network, switched_network
+from peerd.addon.mirrors.placeholder_pods import locality_via_waypoint
+from peerd.addon.routing.assignment import EntryAssignment, LoadAssignment, PeerAssignment
+from peerd.addon.subsets.records import SubsetAssignment
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.model.address import Locality, ServicePorts, Workload
+from peerd.routing.remote_endpoints import remote_ports, remote_uid, remote_workloads
+from peerd.routing.traffic_distribution import fill_locality, main_locality
+
+# An import, its WorkloadEntry, and whether requests pass the peer's routes. The whole PeerAssignment would
+# cause needless work, because its weight changes with every other peer.
+_PeerEntry = tuple[Import, EntryAssignment, bool]
+
+
+class PeerGatewayEndpoints:
+    """Derives the addressless Workloads through which Envoys reach the peers' gateways by a global name.
+
+    `table` has them by uid. *switched_off* has the clusters whose gateway has left the mirror, and *spreads*
+    says how often Envoys must list a gateway to spread their requests over the Pods behind it.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenNames,
+        assignments: Collection[str, LoadAssignment],
+        switched_off: Collection[str, bool],
+        spreads: Collection[tuple[str, str], Spread],
+        *,
+        subsets: Collection[str, SubsetAssignment],
+    ) -> None:
+        self._ports = given.global_services.ports
+        self._gateways = given.gateways
+        self._switched_off = switched_off
+        self._spreads = spreads
+        peers = engine.derive_many(
+            "peers with an entry",
+            assignments,
+            lambda ctx, key, to: _peers_with_entry(key, to, ctx.same(subsets)),
+            joined=(subsets,),
+        )
+        self.table = engine.derive_many("entries of peers", peers, self._gateway_workloads)
+
+    def _gateway_workloads(self, ctx: Context, of: tuple[str, str], peer: _PeerEntry) -> dict[str, Workload]:
+        """Return the addressless Workloads, by uid, that stand for one peer's endpoints of one global name.
+
+        Their network leads Envoys to the peer's gateway. There is none if the peer has the weight 0, usually
+        one, and up to three if requests are spread. *of* is the hostname's resource name and the link.
+        """
+        key, (imported, entry, passes_peer_routes) = of[0], peer
+        if (name := ctx.get(self._ports, key)) is None:
+            return {}
+        origin, weight, is_switched = imported.origin, entry.weight, entry.is_switched
+        is_off = is_switched and ctx.get(self._switched_off, origin.cluster) is not None
+        if is_off and weight:
+            is_switched = False  # no healthier peer takes the calls of this name
+        elif is_off or not entry.is_selected:
+            weight = entry.weight_if_healthy  # no call uses the entry, so it need not follow the health
+        uid = self._uid(ctx, imported, key)
+        localities = [
+            fill_locality(capacity.locality, origin.locality) for capacity in imported.service.capacity
+        ]
+        locality = _common_locality(localities) if entry.keeps_locality else Locality()
+        workload = Workload(
+            uid=uid,
+            name=uid,
+            namespace=imported.service.namespace,
+            network=switched_network(origin.cluster) if is_switched else private_network(origin.cluster),
+            cluster_id=origin.cluster,
+            services=(ServicePorts(key, remote_ports(imported.service.ports, name.ports)),),
+            locality=locality_via_waypoint(locality) if passes_peer_routes else locality,
+            capacity=weight,
+        )
+        spread = ctx.get(self._spreads, (key, origin.cluster))
+        if not weight or spread is None:
+            return {uid: workload} if weight else {}
+        if entry.keeps_locality and not spread.keeps_zone:
+            locality = main_locality(
+                zip(localities, (pods.healthy for pods in imported.service.capacity), strict=True)
+            )
+        return {each.uid: each for each in _with_spread_endpoints(workload, spread, locality)}
+
+    def _uid(self, ctx: Context, imported: Import, key: str) -> str:
+        """Return the uid for a peer's Workload of the hostname *key*. It determines the WorkloadEntry's name.
+
+        If possible, it is the uid that a release without mirrors gives its first WorkloadEntry. After a
+        rollback, that release then changes the object in place. Otherwise its deletion of this one could
+        overtake its creation of another.
+        """
+        gateways = self._gateways.for_calls(ctx, imported.origin.peer, imported.origin.network)
+        without_mirrors = (
+            remote_workloads(imported, gateways[:1], (), own_network="") if key == imported.key else {}
+        )
+        return next(iter(without_mirrors), "") or remote_uid(imported, key)
+
+
+def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) -> list[Workload]:
+    """Return *plain* changed so that Envoys list its gateway as many times as *spread* says.
+
+    Each listing gets its own connections, so requests reach more of the peer's Pods. If *spread* asks for a
+    fallback, the result also has a Workload that lists the gateway once.
+    """
+    groups = spread.groups(plain.cluster_id, plain.network, locality, plain.weight)
+    has_fallback = spread.has_fallback and spread.endpoints > 1
+    workloads = [replace(plain, locality=spread.fallback_locality(locality))] if has_fallback else []
+    for suffix, group in zip(("", ".renewed"), groups, strict=False):
+        # A deletion overtakes a write that waits for its object's rate limit. If a renewal ended by moving an
+        # entry to the new subzone, Envoys would meanwhile return to the old one. So each has its own entry.
+        uid = plain.uid + (group.suffix if has_fallback else suffix)
+        workloads.append(
+            replace(
+                plain,
+                uid=uid,
+                name=uid,
+                network=group.network,
+                locality=group.locality,
+                capacity=group.weight,
+            )
+        )
+    return workloads
+
+
+def _peers_with_entry(
+    key: str, assignment: LoadAssignment, subsets: SubsetAssignment | None
+) -> dict[tuple[str, str], _PeerEntry]:
+    """Return the peers in *assignment* that need a WorkloadEntry, by the hostname's key and the link.
+
+    An entry has only the weight that the groups of *subsets* leave to it.
+    """
+    rests = {to.peer.link: to.rest for to in subsets.peers} if subsets else {}
+
+    def with_rest(peer: PeerAssignment, entry: EntryAssignment) -> EntryAssignment:
+        is_divided = peer.link in rests and entry.is_selected and not peer.hop.balances
+        return replace(entry, weight=rests[peer.link]) if is_divided else entry
+
+    return {
+        (key, to.link): (to.facts.imported, with_rest(to, to.envoy.entry), to.envoy.passes_peer_routes)
+        for to in assignment.peers
+        if to.envoy.entry
+    }
+
+
+def _common_locality(localities: Sequence[Locality]) -> Locality:
+    """Return the longest prefix of region, zone and subzone that all *localities* share."""
+    levels = zip(*map(astuple, localities), strict=True)
+    return Locality(*(values[0] for values in takewhile(lambda values: len(set(values)) == 1, levels)))

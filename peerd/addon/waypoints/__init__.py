@@ -1,0 +1,1 @@
+"""Decides when a request may pass the waypoint of only one of two clusters."""

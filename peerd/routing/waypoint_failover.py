@@ -1,0 +1,111 @@
+"""Sends a hostname's calls to other clusters' waypoints while the local one is down.
+
+The hostname then gets a stand-in as its waypoint: a Service whose endpoints are the peers that have a
+waypoint for it. ztunnel calls a waypoint on another network through that network's gateway. The hostname has
+a waypoint at every moment, so no call reaches a Pod directly (decision D60).
+"""
+
+import msgspec
+
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.model.address import GatewayAddress, NamespacedHostname, Port, Service, ServicePorts
+from peerd.model.federation import count_healthy
+from peerd.model.routing import OWN_CLUSTER, CallShare, ClusterRoute, Reason
+from peerd.routing.backends import stand_in_key
+from peerd.routing.decision import Routing
+
+_PORTS = (Port(HBONE_PORT, HBONE_PORT),)
+
+
+class StandIns:
+    """Keeps the `routes` of hostnames that skip the local waypoint, and the `services` that replace theirs.
+
+    *for_machines* has other versions of some global Services (outside.py). In mode addon there are no
+    stand-in Services, because istiod serves the hostnames. *calling_back* has the links whose waypoint calls
+    the local Pods.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenNames,
+        routing: Routing,
+        for_machines: Collection[str, Service],
+        calling_back: Collection[str, frozenset[str]] | None,
+    ) -> None:
+        self._cluster = given.settings.cluster_id
+        self._calling_back = calling_back
+        self._global_services = given.global_services
+        self._routing = routing
+        self._for_machines = for_machines
+        self._is_addon = given.settings.mode.has_istiod
+        with_waypoint = engine.filter(
+            "services with a waypoint",
+            (given.global_services.local_wire, given.global_services.wire),
+            lambda service: service.has_waypoint,
+        )
+        down = engine.derive("names whose waypoint is down", with_waypoint, self._if_waypoint_is_skipped)
+        self.services = engine.derive_many("stand-ins for waypoints", down, self._services)
+        self.routes = engine.derive("routes around our waypoints", down, self._routes)
+
+    def of(self, ctx: Context, key: str) -> ServicePorts | None:
+        """Return the stand-in Service that peers' waypoints serve for the hostname *key*, or None."""
+        stand_in = stand_in_key(key)
+        return None if ctx.get(self.services, stand_in) is None else ServicePorts(stand_in, _PORTS)
+
+    def _if_waypoint_is_skipped(self, ctx: Context, key: str, service: Service) -> Service | None:
+        """Return the Service if its calls must go to peers' waypoints in place of the local one, or None."""
+        name = ctx.get(self._global_services.names, key)
+        if name is None:
+            return None
+        return service if self._routing.skips_waypoint(ctx, f"{name.namespace}/{name.name}", key) else None
+
+    def _services(self, ctx: Context, key: str, service: Service) -> dict[str, Service]:
+        """Return a stand-in Service for the peers' waypoints, and the hostname's Service, which uses it."""
+        stand_in = stand_in_key(key)
+        if self._is_addon or not self._routing.backends.has(ctx, stand_in):
+            return {}
+        host = stand_in.partition("/")[2]
+        waypoint = GatewayAddress(NamespacedHostname(service.namespace, host), HBONE_PORT)
+        served = ctx.get(self._for_machines, key) or service
+        return {
+            stand_in: Service(
+                name=service.name,
+                namespace=service.namespace,
+                hostname=host,
+                ports=_PORTS,
+                subject_alt_names=service.subject_alt_names,
+                load_balancing=service.load_balancing,
+                canonical=True,
+            ),
+            key: msgspec.structs.replace(served, waypoint=waypoint, weighted_waypoints=()),
+        }
+
+    def _routes(self, ctx: Context, key: str, down: Service) -> tuple[ClusterRoute, ...]:
+        """Return each cluster's route for a hostname whose local waypoint is skipped.
+
+        All its calls need a waypoint, so only the peers that have one can get them.
+        """
+        service, stand_in = f"{down.namespace}/{down.name}", self.of(ctx, key)
+        of_waypoint = self._routing.waypoint_routes(ctx, service, key)
+        calling_back = (self._calling_back and ctx.get(self._calling_back, service)) or ()
+        routes = []
+        for imported in self._global_services.imports_of(ctx, key):
+            link = imported.origin.peer
+            route = of_waypoint.get(link, CallShare(Reason.NO_WAYPOINT, 0))
+            if imported.is_closed(key):
+                route = CallShare(imported.service.why_closed(key.partition("/")[2]), 0)
+            elif not imported.pairing.in_place_of_ours:
+                route = CallShare(Reason.OTHER_POLICIES, 0)
+            elif stand_in is not None and imported.replaces_waypoint:
+                route = self._routing.route(ctx, imported, stand_in.service)
+            elif not route.is_called:
+                route = CallShare(route.reason, 0)
+            elif not count_healthy(imported.service.capacity) and link not in calling_back:
+                route = CallShare(Reason.NO_ENDPOINTS, 0)
+            routes.append(ClusterRoute(imported.origin.cluster, link, route))
+        is_last = stand_in is None and not any(to.route.is_called for to in routes)
+        own = CallShare(self._routing.local_state(ctx, service, key), 0, last=is_last)
+        return ClusterRoute(self._cluster, OWN_CLUSTER, own), *routes
