@@ -39,7 +39,7 @@ async def test_calls_come_home_and_return_with_one_write_for_each_service(first)
             assert len(mesh.called("west")) == called
             written = await until_rest(mesh, f"the policy reaches {cluster}")
             assert written["services"] == SERVICES
-            assert written.total() <= 2 * SERVICES + 50
+            assert written.total() <= 3 * SERVICES + 10, "one Event for the move, and one for the problem"
         assert mesh.routed() == {"AsUsual": SERVICES}
 
 
