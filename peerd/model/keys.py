@@ -74,15 +74,15 @@ MIN_READY = Key(
     "A cluster with fewer ready Pods [shares its calls](../apps/steering.md) with the next", example="3")
 ALLOW_STEERING = Key(
     "peering.peerd.io/allow-steering", (*SERVICES, LINK), values.one_of("true", "false"), "",
-    "`true`: [a peer's annotations](routing.md#whose-annotations-count) may take calls from our ready Pods."
-    " `false`: they never count", example="true")
+    "`true`: [a peer's annotations](where-calls-go.md#whose-annotations-count) may take calls from our"
+    " ready Pods. `false`: they never count", example="true")
 SPREAD_REQUESTS = Key(
     "peering.peerd.io/spread-requests", ("Service", "Namespace"), values.one_of("true", "false"), "",
-    "`false`: Envoys get [one endpoint for each peer](routing.md#requests-over-a-peers-pods)",
+    "`false`: Envoys get [one endpoint for each peer](probes.md#requests-over-a-peers-pods)",
     example="false")
 DISTRIBUTION = Key(
     "networking.istio.io/traffic-distribution", SERVICES, values.one_of(*DISTRIBUTIONS, any_case=True), "",
-    "[Which endpoints callers prefer](routing.md#traffic-distributions)",
+    "[Which endpoints callers prefer](where-calls-go.md#distance)",
     example="PreferClose")
 CLUSTER_NAMES = Key(
     "peering.peerd.io/cluster-names", SERVICES, values.boolean_in_any_case, False,

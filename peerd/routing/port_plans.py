@@ -1,7 +1,7 @@
 """Decides what follows if the clusters of a hostname do not all serve the same ports.
 
 A cluster *serves* a port if it has a ready Pod for it. Only the clusters that serve the *main port* count
-(docs/reference/ports.md). Most hostnames have no plan, and cost nothing.
+(docs/reference/where-calls-go.md#ports). Most hostnames have no plan, and cost nothing.
 
 Where peerd serves the ztunnels, they choose by port, so each port has its own shares (proxy_shares.py).
 istiod's proxies mostly cannot, so in mode addon a peer that lacks a port is a danger.

@@ -40,9 +40,10 @@ def test_the_reference_describes_each_metric():
 
 
 def test_the_index_lists_every_page():
-    """The site's navigation comes from the index."""
+    """The site's navigation comes from the index. Moved pages only keep addresses that a release prints."""
     index = (ROOT / "docs/README.md").read_text("utf-8")
-    pages = (page.relative_to(ROOT / "docs") for page in ROOT.glob("docs/*/*.md"))
+    present = (page for page in ROOT.glob("docs/*/*.md") if not page.read_text("utf-8").startswith("# Moved"))
+    pages = (page.relative_to(ROOT / "docs") for page in present)
     assert [page for page in pages if f"]({page})" not in index] == []
 
 

@@ -42,7 +42,7 @@ class ReadyEndpoints:
     """Answers for each local service, by its resource name.
 
     A service's *main* endpoints count wherever one number must stand for all ports. They are the ready ones
-    that have the first served port that is not for metrics, nor new (docs/reference/ports.md).
+    that have the first served port that is not for metrics, nor new (docs/reference/where-calls-go.md#ports).
     """
 
     def __init__(

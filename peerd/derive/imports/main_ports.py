@@ -1,4 +1,4 @@
-"""Finds the port by which a peer's Pods count, if they differ in their ports (docs/reference/ports.md).
+"""Finds the port by which a peer's Pods count, if they differ in their ports.
 
 One Service orders the ports for all clusters: ours, or else the oldest. With each peer's own order, two
 clusters could count different Deployments.

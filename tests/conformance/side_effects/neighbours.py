@@ -1,7 +1,7 @@
 """Edits of what surrounds the Service: other Services, policies and teams. They are like those of edits.py.
 
 Those that keep law 1 must not move the smallest share, nor change the peers' gateways. The others are the
-owner's wishes, which docs/reference/routing.md lists. They may move all calls, until they are undone.
+owner's wishes, such as steering or a closed name. They may move all calls, until they are undone.
 """
 
 from random import Random

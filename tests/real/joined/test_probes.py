@@ -49,7 +49,7 @@ def fragile(many):
 
 
 def test_calls_leave_a_service_that_breaks_while_its_pods_stay_ready(many, fragile):
-    """Behind a waypoint, only a fault of the waypoint itself can be seen (docs/reference/routing.md)."""
+    """Behind a waypoint, only a fault of the waypoint itself can be seen (docs/reference/probes.md)."""
     broken = {
         "from a Pod": _calls(many, [PLAIN], 5),
         "from the ingress": _calls(many, [PLAIN], 5, DOOR),

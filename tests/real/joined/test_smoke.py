@@ -17,7 +17,7 @@ from tests.real.operators import NEW_IMAGE, ROLES
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import EVERYWHERE, ordinary
 
-FLAT_SECONDS = 8 + 5  # for the probes of a peer's Pods (docs/reference/routing.md), and for istiod
+FLAT_SECONDS = 8 + 5  # for the probes of a peer's Pods (docs/reference/probes.md), and for istiod
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -131,7 +131,7 @@ def test_two_global_names_of_the_same_direct_pods_both_get_a_small_share():
 
 
 def test_the_examples_of_the_manual_are_right():
-    page = (ROOT / "docs/reference/routing.md").read_text("utf-8")
+    page = (ROOT / "docs/reference/where-calls-go.md").read_text("utf-8")
     examples = re.findall(r"(?m)^\| (`.*`) \| (\d+), (\d+), (\d+) \| (.*) \|$", page)
     assert examples
     for text, *ready, expected in examples:
