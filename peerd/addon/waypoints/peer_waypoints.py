@@ -236,8 +236,8 @@ class PeerWaypoints:
                         verdict(policies, Connection(to, None, None, port.target_port)).admitted
                         for to in callers
                     )
-                    if {direct, other} == {True, False}:
-                        yield bool(direct)
+                    if direct != other:  # None: it depends on an address
+                        yield direct is not False
 
     def _unguarded_by(self, ctx: Context, peer: str, key: str) -> list[ServiceInfo]:
         """Return the services behind the local waypoint *key* that *peer*'s waypoint would not protect."""
