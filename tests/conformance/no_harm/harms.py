@@ -130,8 +130,11 @@ def _is_ordinary(setup: Setup, peer: Place, call: Call) -> bool:
 
 
 def _rules_for_all_by_version(place: Place) -> set[Rule]:
-    """Return the rules for one version that hold for all Pods, because no other version runs."""
-    return {rule for rule in place.rules if {pod.version for pod in place.pods} == {rule.version}}
+    """Return the rules for one version that decide for all Pods, because of the versions that run."""
+    versions = {pod.version for pod in place.pods}
+    if any(rule.callers == "nobody" for rule in place.rules):  # a version without a rule then admits nobody
+        return {Rule("ALLOW", "", each) for each in versions}
+    return {rule for rule in place.rules if versions == {rule.version}}
 
 
 def _differ_by_allow_rules_at_most(ours: Place, theirs: Place) -> bool:

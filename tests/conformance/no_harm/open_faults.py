@@ -1,16 +1,23 @@
-"""Harms that peerd still does, although no true limit allows them. SECURITY.md lists them.
+"""Harms that peerd still does, although no true limit allows them. docs/reference/guarantees.md lists them.
 
 They are counted apart, so that they hide no new harm. test_calls.py fails once one of them is mended.
 """
 
-from tests.conformance.no_harm.calls import EGRESS
-from tests.conformance.no_harm.harms import PASSES, Harm
+from tests.conformance.no_harm.calls import EGRESS, INGRESS, INGRESS_GATEWAY
+from tests.conformance.no_harm.harms import FAILS, PASSES, Harm
+from tests.conformance.no_harm.setups import FOR_METRICS
 
 INTERNET = "an egress policy for the internet lets its Pods call a peer's public gateway"
+MAIN_PORT = "no peer stands by while our ready Pods lack the main port, although they serve another"
+WALLED_WAYPOINT = "an ingress gateway enters a peer's waypoint that may not call its own Pods"
 
 
 def open_fault_of(harm: Harm) -> str:
-    setup = harm.setup
-    if (harm.verb, harm.cause) == (PASSES, EGRESS) and any(to.to == "the internet" for to in setup.egress):
+    setup, kind = harm.setup, (harm.verb, harm.cause)
+    if kind == (PASSES, EGRESS) and any(to.to == "the internet" for to in setup.egress):
         return INTERNET
-    return ""
+    if kind == (FAILS, INGRESS) and setup.waypoint and harm.call.caller == INGRESS_GATEWAY:
+        return WALLED_WAYPOINT if {*harm.place.admits} <= {"nobody", "the gateway", "Pods of peers"} else ""
+    main_port = min(setup.east.numbers, key=lambda port: port in FOR_METRICS)
+    is_in_peer = harm.verb == FAILS and harm.ending.cluster != "east"
+    return MAIN_PORT if is_in_peer and setup.is_addon and not setup.east.serving(main_port) else ""

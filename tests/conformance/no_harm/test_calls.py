@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from tests.conformance.no_harm import clusters as rig
 from tests.conformance.no_harm.calls import DENY, EGRESS, INGRESS, NO_TUNNEL
 from tests.conformance.no_harm.harms import FAILS, PASSES, STAYS_HOME, harms_of
-from tests.conformance.no_harm.open_faults import INTERNET
+from tests.conformance.no_harm.open_faults import INTERNET, MAIN_PORT, WALLED_WAYPOINT, open_fault_of
 from tests.conformance.no_harm.search import faults_of, shrunk
 from tests.conformance.no_harm.setups import Egress, Place, Pod, Rule, Setup, draw
 from tests.conformance.no_harm.true_limits import TRUE_LIMITS, limit_of
@@ -41,6 +41,13 @@ WITHIN_LIMITS = {
     "Another team's route": pair(ingress="chart", route="VirtualService lab"),
     "An egress policy that does not name the Service": pair(egress=(Egress("web", "the cluster"),)),
 }
+WITH_OPEN_FAULTS = {
+    INTERNET: pair(egress=(Egress("web", "the internet"),)),
+    MAIN_PORT: pair(Place(("9000:grpc", "80"), (Pod(old=True),)), replace(NO_LAB, ports=("9000:grpc", "80"))),
+    WALLED_WAYPOINT: pair(
+        west=Place(admits=("the gateway",)), waypoint=True, ingress="managed", route="HTTPRoute shop"
+    ),
+}
 
 
 def test_random_setups_show_no_harm(clusters):
@@ -50,9 +57,9 @@ def test_random_setups_show_no_harm(clusters):
     assert tally["calls that an ordinary peer must get"] > len(SEEDS) / 2
 
 
-@pytest.mark.xfail(strict=True, reason=INTERNET)
-def test_an_egress_policy_for_the_internet_keeps_its_pods_from_peers(clusters):
-    assert not harms_of(pair(egress=(Egress("web", "the internet"),)), clusters, Counter())
+@pytest.mark.parametrize("fault", WITH_OPEN_FAULTS)
+def test_each_open_fault_still_needs_its_entry(clusters, fault):
+    assert fault in map(open_fault_of, harms_of(WITH_OPEN_FAULTS[fault], clusters, Counter()))
 
 
 def test_the_manual_lists_exactly_the_true_limits():

@@ -16,8 +16,10 @@ def _row(title: str) -> Callable[[Callable[[Harm], bool]], object]:
 
 @_row("Your consent")
 def _consent(harm: Harm) -> bool:
-    if harm.cause in {DENY, ALLOW}:
-        return harm.setup.may_differ
+    if harm.setup.may_differ and (
+        harm.cause in {DENY, ALLOW} or (harm.verb, harm.cause) == (PASSES, INGRESS)
+    ):
+        return True
     if harm.verb == ENTERS or (harm.verb, harm.cause) == (PASSES, INGRESS):
         return bool({"the gateway", "Pods of peers"} & {*harm.place.admits, *harm.setup.east.admits})
     return False
@@ -44,16 +46,19 @@ def _allowed(place: Place, pod: Pod) -> set[str]:
 
 @_row("A new port for metrics")
 def _port_for_metrics(harm: Harm) -> bool:
-    """The clusters that serve it have fewer than half of all ready Pods."""
+    """For some port, the clusters that serve this one have fewer than half of all Pods."""
     places = harm.setup.clusters.values()
-    room = sum(place.ready for place in places if place.serving(harm.call.port))
-    is_crowded = 2 * room < sum(place.ready for place in places)
+    staying = [place for place in places if place.serving(harm.call.port)]
+    is_crowded = any(
+        0 < 2 * sum(len(to.serving(port)) for to in staying) < sum(len(to.serving(port)) for to in places)
+        for port in harm.setup.east.numbers
+    )
     return harm.cause == NO_PORT and harm.call.port in FOR_METRICS and is_crowded and harm.setup.is_addon
 
 
 @_row("Another team's route")
 def _route_of_another_team(harm: Harm) -> bool:
-    is_affected = harm.cause in {NO_TUNNEL, NODE_PORT} or (
+    is_affected = (harm.verb == FAILS and harm.cause in {NO_TUNNEL, NODE_PORT, EGRESS}) or (
         harm.setup.waypoint and harm.cause in {DENY, ALLOW}
     )
     return is_affected and harm.call.caller == "edge" and "shop" not in harm.setup.route
