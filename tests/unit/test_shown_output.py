@@ -4,6 +4,7 @@ import asyncio
 import re
 
 import pytest
+import yaml
 
 from peerd import __version__
 from peerd.explain import report
@@ -92,6 +93,30 @@ async def test_the_conditions_of_a_shared_service():
     conditions = (await shared_service())["status"]["conditions"]
     printed = "".join("{type}={status} {reason}: {message}\n".format(**each) for each in conditions)
     assert is_excerpt(shown(SHARE, "Conflict="), printed), printed
+
+
+@pytest.mark.parametrize("mode", RunMode)
+@pytest.mark.parametrize(
+    ("is_ready", "weights", "shares"),
+    [
+        (True, None, "east gets 100%"),
+        (False, None, "west gets 100%"),
+        (True, "east=50,west=50", "east gets 50%, west gets 50%"),
+    ],
+)
+def test_the_guide_prefers_the_local_cluster_and_weights_still_work(mode, is_ready, weights, shares):
+    (shown,) = (yaml.safe_load(text)["metadata"] for _, text in blocks(SHARE) if "kind: Service\n" in text)
+    notes = shown["annotations"] | ({"peering.peerd.io/weights": weights} if weights else {})
+    service = objects.service("reviews", shown["labels"], annotations=notes)
+    client, own = (
+        objects.pod("client", "client", "10.0.0.1"),
+        objects.pod("a", "reviews", "10.0.0.2", ready=is_ready),
+    )
+    mesh = Mesh(
+        mode=mode, east=[service, client, own], west=[service, objects.pod("b", "reviews", "10.1.0.2")]
+    )
+    printed = "\n".join(report.text(mesh.explain("reviews.shop:80")))
+    assert re.search(rf"(?m)^OK +clusters +east +{shares}(, by .*)?$", printed), printed
 
 
 def test_the_explanation_of_a_call():

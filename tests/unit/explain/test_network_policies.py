@@ -224,7 +224,7 @@ def test_rules_that_cannot_be_read_are_named():
 
 def test_the_policies_of_the_manual_open_a_cluster_that_denies_everything():
     def documented(page):
-        text = re.search(r"```yaml\n(.*?)```", (DOCS / page).read_text("utf-8"), re.DOTALL)[1]
+        text = re.search(r"(?s)```yaml\n(apiVersion: networking.*?)```", (DOCS / page).read_text("utf-8"))[1]
         return list(yaml.safe_load_all(text))
 
     walls = [wall(direction, where=to) for direction in ("Ingress", "Egress") for to in ("shop", SYSTEM)]
