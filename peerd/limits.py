@@ -1,6 +1,6 @@
 """All limits of peerd. A limit is a bound on something that could otherwise grow.
 
-`/metrics` and docs/reference/all-limits.md list all constants of this module.
+`/metrics` lists all constants of this module, and docs/reference/limits.md those that an operator can meet.
 Call `hit` where a limit refuses, cuts or delays something.
 """
 

@@ -32,7 +32,7 @@ _NOT_MEASURED = frozenset({Path.UNKNOWN, Path.PROBING, Path.SAME_NETWORK, Path.R
 def render_metrics(snapshot: Snapshot) -> Generator[None, None, bytes]:
     """Return the page. It is made in steps, because 2,000 peers have 20,000 samples."""
     texts = []
-    for metric in _collect(snapshot):
+    for metric in collect_metrics(snapshot):
         for start in range(0, len(metric.samples) or 1, _SAMPLES_PER_STEP):
             text = generate_latest(_Part(metric, start))
             texts.append(text.split(b"\n", 2)[2] if start else text)  # HELP and TYPE must not repeat
@@ -51,7 +51,7 @@ class _Part(Collector):
         return [self._metric]
 
 
-def _collect(snapshot: Snapshot) -> Iterator[Metric]:
+def collect_metrics(snapshot: Snapshot) -> Iterator[Metric]:
     yield from istiod_metrics(snapshot)
     yield from _own(snapshot)
     yield from _certificates(snapshot)
@@ -66,7 +66,7 @@ def _collect(snapshot: Snapshot) -> Iterator[Metric]:
     if snapshot.mirrors.mirrors:
         yield from _mirrors(snapshot)
     yield from _limits()
-    yield GaugeMetricFamily("peerd_memory_limit_bytes", "The container's limit, or 0.", memory_limit())
+    yield GaugeMetricFamily("peerd_memory_limit_bytes", "Memory limit, or 0 without one.", memory_limit())
     yield from _PROCESS.collect()
 
 
@@ -113,7 +113,7 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
     connected = (((gateway, peer.cluster), peer.connected) for gateway, peer in peers)
     yield family("peer_connection_state", "1 while connected.", "gateway cluster", connected)
     states = (((gateway, peer.status.state.value), 1) for gateway, peer in peers)
-    yield family("peerd_peer_state", "1 for the present state.", "gateway state", states)
+    yield family("peerd_peer_state", "1 for the peer's state.", "gateway state", states)
     since = ((gateway, peer.status.since) for gateway, peer in peers)
     yield family("peerd_peer_state_since", "When the state began, in Unix time.", "gateway", since)
     beats = ((gateway, peer.counts.last_heartbeat) for gateway, peer in peers if peer.counts.last_heartbeat)
@@ -169,7 +169,7 @@ def _calls(troubles: Mapping[str, CallStatus]) -> Iterator[Metric]:
 
 
 def _publishing(view: PublishingView) -> Iterator[Metric]:
-    yield GaugeMetricFamily("peerd_writes", "1 on the replica that writes.", int(view.writes))
+    yield GaugeMetricFamily("peerd_writes", "1 on the replica that holds the Lease.", int(view.writes))
     yield GaugeMetricFamily("peerd_writes_pending", "Objects that wait for a write.", view.pending)
     requests = ((each[:3], each[3]) for each in view.requests)
     yield _counter("peerd_api_requests", "Requests to the API server.", "kind verb outcome", requests)
@@ -186,11 +186,11 @@ def _istiod(flags: IstiodFlags) -> Iterator[Metric]:
 
 
 def _inventories(snapshot: Snapshot) -> Iterator[Metric]:
-    views, text = snapshot.inventories, "1 while the answers are complete and can be written."
+    views, text = snapshot.inventories, "1 while an inventory's answers are complete and can be written."
     current = ((each.name, int(each.current)) for each in views)
     yield family("peerd_inventory_current", text, "inventory", current)
     entries = ((each.name, each.entries) for each in views)
-    yield family("peerd_inventory_entries", "Stored entries.", "inventory", entries)
+    yield family("peerd_inventory_entries", "Stored entries of the inventory.", "inventory", entries)
 
 
 def _mirrors(snapshot: Snapshot) -> Iterator[Metric]:

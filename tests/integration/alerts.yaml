@@ -303,7 +303,7 @@ tests:
               description: >-
                 For 10 minutes limit peer_objects has refused or cut something. Only the peer, client or
                 object that reaches it is affected.
-              runbook_url: docs/reference/all-limits.md#limits-of-peerd
+              runbook_url: docs/reference/limits.md#limits-of-peerd
       - alertname: PeerdProblems
         eval_time: 2h
         exp_alerts:

@@ -36,7 +36,7 @@ def test_the_reference_describes_each_metric():
     metrics = {name for name in metrics if not name.startswith("process_")}
     metrics -= {f"{name}_total" for name in metrics}  # istiod's counters also have a name with `_total`
     assert metrics
-    assert {name for name in metrics if f"`{name}`" not in page} == set()
+    assert {name for name in metrics if not re.search(f"`{name}[`{{]", page)} == set()
 
 
 def test_the_index_lists_every_page():

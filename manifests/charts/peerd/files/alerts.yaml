@@ -289,7 +289,7 @@ groups:
           description: >-
             For 10 minutes limit {{ $labels.limit }} has refused or cut something. Only the peer, client or object
             that reaches it is affected.
-          runbook_url: docs/reference/all-limits.md#limits-of-peerd
+          runbook_url: docs/reference/limits.md#limits-of-peerd
 
       - alert: PeerdMemoryNearLimit
         expr: |-
