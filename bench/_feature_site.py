@@ -170,9 +170,15 @@ async def cluster_with(root: Path, number: int, objects: Kinds, links: list[Tree
     ):
         routes = crds.wanted(ours.server.binaries.crds, _ROUTES)
         crds.install(ours.server.admin, [*routes, running_istio.PROXY_CONFIGS])
+        gateway, _, replica = drafts.running_gateway()
+        gateway["metadata"]["labels"] = {"istio.io/expose-istiod": str(PORT)}
+        gateway["spec"]["listeners"] += [
+            {"name": "xds-tls", "port": PORT, "protocol": "TLS", "tls": {"mode": "Passthrough"}}
+        ]
         system = [
             kube_object("ConfigMap", "istio", SYSTEM, data={"mesh": PROFILE}),
-            *drafts.running_gateway()[::2],
+            gateway,
+            replica,
             *(peerd_pod(name, kubelet.node, app="peerd") for name in _REPLICAS),
         ]
         await create(ours.api, *others, system, links)
