@@ -13,7 +13,7 @@ import argparse
 from collections import defaultdict
 from contextlib import contextmanager
 
-from peerd.derive.incremental.graph import Gradual
+from peerd.derive.incremental.steps import Gradual
 from tests.support.rigs.addon import BY_RULE, mesh_of, ours
 from tests.support.rigs.routing import FAILING, notes, pods, scale
 

@@ -6,7 +6,7 @@ and our segment.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from operator import attrgetter, itemgetter
+from operator import attrgetter
 
 import msgspec
 
@@ -20,7 +20,7 @@ from peerd.derive.imports.main_ports import MainPorts
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
 from peerd.derive.imports.waiting_imports import ImportKey, Lag, WaitingImports
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-from peerd.derive.incremental.steps import Deferring, Stepwise
+from peerd.derive.incremental.steps import Gradual, Stepwise
 from peerd.derive.incremental.tables import Glance
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.port_order import capacity_of_port
@@ -222,22 +222,12 @@ class Imports:
         self.endpoints = engine.derive_many("endpoints of imports", by_host, self._of_present_host)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
         # With mirrors, a service learns the health of all its peers in one step, so its calls move only once.
-        name = "sources as imports see them"
         self.waiting = waiting = WaitingImports(self._lag_of, self._derive_again)
-        self._sources: Collection[str, Source] = (
-            Stepwise(
-                engine,
-                name,
-                sources,
-                _only_probes_differ,
-                itemgetter(1),
-                due=waiting.due,
-                concerned=_concerned,
-            )
-            if given.settings.mode.has_istiod
-            else engine.gradual(
-                name, sources, _same_permissions, self._cost, waiting.due, concerned=_concerned
-            )
+        pace = Stepwise if given.settings.mode.has_istiod else Gradual
+        can_wait = _only_probes_differ if given.settings.mode.has_istiod else _same_permissions
+        name = "sources as imports see them"
+        self._sources: Collection[str, Source] = pace(
+            engine, name, sources, can_wait, cost=self._cost, due=waiting.due, concerned=_concerned
         )
         unrefuted = engine.distinct(
             "links that may work", (sources,), lambda to: [ONLY] * _may_work(to.origin)
@@ -255,13 +245,9 @@ class Imports:
             "pairings of waypoints", paired, lambda ctx, key, to: shared(pairing(ctx, key[0], to))
         )
         self.main_ports = MainPorts(engine, given, scoped=scoped, hostnames=hostnames, cluster=self._cluster)
-        received = Deferring(
-            engine,
-            "received services whose return may wait",
-            self._received,
-            _only_returns,
-            lambda key: self._derive_again(waiting.due(key)),
-        )
+        # A return has one reader, so it waits only in `waiting`.
+        name = "received services whose return may wait"
+        received = Gradual(engine, name, self._received, _only_returns, cost=lambda _key: 0, due=waiting.due)
         self.table = engine.derive("imports", received, self._import, joined=(self._pairings,))
         self.diagnostics = engine.union(
             "problems of imports", self._links.diagnostics, self.accounts.diagnostics
@@ -343,7 +329,7 @@ class Imports:
         service = ctx.get(self._received, key)
         return {key: total} if service is not None and service.global_host == name.partition("/")[2] else {}
 
-    def _cost(self, _source: Source, key: tuple[str, str]) -> int:
+    def _cost(self, key: ImportKey) -> int:
         """On our own network, each endpoint of an import is a Workload that changes with the import."""
         endpoints = self.endpoints.values.get(key)
         return 1 if endpoints is None else endpoints.records

@@ -13,6 +13,7 @@ from peerd.derive.imports.duplicate_links import DuplicateLinks
 from peerd.derive.imports.entrances import Entrances, find_entrances, hbone_port, is_automatic
 from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
 from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.steps import Gradual
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.problems import keyed
@@ -191,10 +192,10 @@ class NetworkGateways:
         # Imported endpoints read this view. When a large peer's gateway gets a new address, the peer's
         # endpoints are updated over several batches (D3).
         ranked = engine.derive("gateways with their relative health", self.by_network, _with_relative_health)
-        self.gradual = engine.gradual("gateways as imports see them", ranked, _same_links)
+        self.gradual = Gradual(engine, "gateways as imports see them", ranked, _same_links)
         # Workloads name one gateway of their network. Its new address also reaches them over several batches.
         chosen = engine.derive("gateway of each network", self.by_network, self._choose)
-        self.chosen = engine.gradual("gateways as workloads see them", chosen, _same_links)
+        self.chosen = Gradual(engine, "gateways as workloads see them", chosen, _same_links)
 
     def into(self, ctx: Context, network: str) -> GatewayAddress | None:
         """Return the gateway address for the workloads of *network*."""

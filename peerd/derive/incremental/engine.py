@@ -17,8 +17,8 @@ function read.
     engine.commit()                                              # one revision
     out.take()                                                   # the changes, as (key, record or None)
 
-`Engine` has one method to make each kind of collection. If a new record equals the old one, the records that
-depend on it are not derived again.
+`Engine` has one method to make each kind of collection, except those that delay a change (steps.py). If a new
+record equals the old one, the records that depend on it are not derived again.
 
 Results do not depend on the order of changes. Dirty keys are kept in insertion order, so that the same
 sequence of changes always runs the same steps in the same order.
@@ -32,11 +32,9 @@ from typing import Any
 
 from peerd.derive.incremental.graph import (
     Aggregate,
-    Concerned,
     Derived,
     DerivedMany,
     Filter,
-    Gradual,
     Index,
     Input,
     Memo,
@@ -187,19 +185,6 @@ class Engine:
     def view(self, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]) -> View[K, V]:
         """Make a view of *source*. The view's readers run again only if *same_part*(old, new) is false."""
         return View(self, name, source, same_part)
-
-    def gradual(
-        self,
-        name: str,
-        source: Collection[K, V],
-        can_wait: Callable[[V, V], bool],
-        cost: Callable[[V, Any], int] = lambda _record, _reader: 1,
-        due: Callable[[Any], Iterable[Any]] = lambda reader: (reader,),
-        *,
-        concerned: Concerned = lambda _old, _new: None,
-    ) -> Gradual[K, V]:
-        """Make a view of *source* whose readers may run in later batches if *can_wait*(old, new) is true."""
-        return Gradual(self, name, source, can_wait, cost, due=due, concerned=concerned)
 
     def merge(
         self,

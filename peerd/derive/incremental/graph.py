@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, cast
 
 from peerd.derive.incremental.tables import K2, V2, Collection, Context, FlowError, K, Tracked, V
-from peerd.limits import GRADUAL_CHANGES, GRADUAL_READERS, hit
 from peerd.model.record import shared
 
 if TYPE_CHECKING:
@@ -358,92 +357,6 @@ class View(Collection[K, V]):
     def _changed(self, key: K, old: V | None, new: V | None) -> None:
         if old is None or new is None or not self._same_part(old, new):
             self._announce(key, old, new)
-
-    def readers(
-        self, key: K, concerns: Callable[[Any], bool] | None = None
-    ) -> list[tuple[Collection[Any, Any], Any]]:
-        """Return the collection and key of each reader of a record, or of those that a change *concerns*."""
-        return [
-            (dependent, reader)
-            for dependent, edge in self._edges.items()
-            for reader in edge.of(key)
-            if concerns is None or concerns(reader)
-        ]
-
-
-Concerned = Callable[[Any, Any], Callable[[Any], bool] | None]
-"""Gets a record's old and new value. Returns a test of whether a reader must run, or None if all must."""
-
-
-class Gradual(View[K, V]):
-    """A view for records that may each have thousands of readers.
-
-    If `same_part(old, new)` is true, the change can wait. Then only a few readers run in each batch, so that
-    other changes are not delayed. If `same_part` returns false, all readers run at once. `replaced` holds
-    the old records of a key while some readers still use them.
-
-    A reader that causes much work counts as several: `cost(record, reader's key)` says how many. A memo's
-    result also counts once for each record that shares it.
-    `due(reader's key)` returns the readers that run in its place, so it can put that reader off.
-    """
-
-    def __init__(
-        self,
-        engine: Engine,
-        name: str,
-        source: Collection[K, V],
-        same_part: Callable[[V, V], bool],
-        cost: Callable[[V, Any], int],
-        *,
-        due: Callable[[Any], Iterable[Any]],
-        concerned: Concerned,
-    ) -> None:
-        super().__init__(engine, name, source, same_part)
-        self._cost, self._due, self._concerned = cost, due, concerned
-        self._readers: dict[K, list[tuple[Collection[Any, Any], Any]] | None] = {}  # None: all must run
-        self._old: dict[K, tuple[V, ...]] = {}
-        self.replaced: Collection[K, tuple[V, ...]] = Collection(engine, f"replaced {name}")
-
-    def _changed(self, key: K, old: V | None, new: V | None) -> None:
-        if old is not None and new is not None and self._same_part(old, new):
-            earlier = self._old.get(key, ())
-            if len(earlier) < GRADUAL_CHANGES.value:
-                waiting, concerns = self._readers.get(key, []), self._concerned(old, new)
-                is_for_all = waiting is None or concerns is None
-                self._readers[key] = None if is_for_all else (waiting or []) + self.readers(key, concerns)
-                self._old[key] = (*earlier, old)
-                self.dirty[None] = None
-                return
-            hit(GRADUAL_CHANGES)
-        self._announce(key, old, new)
-        self._done(key)
-
-    def _done(self, key: K) -> None:
-        self._readers.pop(key, None)
-        self._old.pop(key, None)
-        self.replaced.set(key, None)
-
-    def run(self, _key: Any) -> None:
-        """Mark some readers dirty, round-robin by key. The view stays dirty while more readers wait."""
-        room = GRADUAL_READERS.value
-        while room > 0 and self._readers:
-            key = next(iter(self._readers))
-            if (readers := self._readers.pop(key)) is None:
-                readers = self.readers(key)
-            while room > 0 and readers:
-                dependent, reader = readers.pop()
-                dependent.dirty.update(dict.fromkeys(self._due(reader)))
-                shared_by = dependent.count_readers(reader) if isinstance(dependent, Memo) else 0
-                room -= self._cost(self.values[key], reader) + shared_by
-            if readers:
-                self._readers[key] = readers
-            else:
-                self._done(key)
-        for key, old in self._old.items():
-            self.replaced.set(key, old)
-        if self._readers:
-            hit(GRADUAL_READERS)
-            self.dirty[None] = None
 
 
 class Filter(Collection[K, V]):

@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from peerd.derive.incremental.engine import Engine, FlowError, Total
+from peerd.derive.incremental.steps import Gradual
 from peerd.limits import GRADUAL_CHANGES, GRADUAL_READERS
 
 
@@ -39,7 +40,7 @@ def test_a_change_runs_only_functions_that_used_it(engine):
 def test_a_change_that_can_wait_reaches_all_readers_in_later_batches(engine):
     few = GRADUAL_READERS.value
     services, weights = engine.input("services"), engine.input("weights")
-    gradual = engine.gradual("gradual", weights, lambda old, new: new > old)
+    gradual = Gradual(engine, "gradual", weights, lambda old, new: new > old)
     weighted = engine.derive("weighted", services, lambda ctx, key, peer: ctx.get(gradual, peer))
     run(engine, *((services, n, "large") for n in range(3 * few)), (services, -1, "small"))
     run(engine, (weights, "large", 1), (weights, "small", 1))
@@ -60,7 +61,7 @@ def test_a_change_that_can_wait_reaches_all_readers_in_later_batches(engine):
 def test_too_many_unfinished_changes_reach_all_readers_at_once(engine):
     many = 2 * GRADUAL_READERS.value
     services, weights = engine.input("services"), engine.input("weights")
-    gradual = engine.gradual("gradual", weights, lambda old, new: True)
+    gradual = Gradual(engine, "gradual", weights, lambda old, new: True)
     weighted = engine.derive("weighted", services, lambda ctx, key, peer: ctx.get(gradual, peer))
     run(engine, *((services, n, "large") for n in range(many)), (weights, "large", 0))
     for weight in range(1, GRADUAL_CHANGES.value + 1):
