@@ -31,11 +31,11 @@ from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.model.protection import grant_for
 from peerd.model.subset_addresses import FIRST_SUBSET_PORT
+from peerd.modes import new_world
 from peerd.peering.access import PeerAuthorizer
 from peerd.peering.server import PeerService
 from peerd.transport.http2 import Http2Server
 from peerd.transport.tls import FixedTls, TlsMaterial, public_key_sha256
-from peerd.world import World
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.fakes.tunnel_ends import TunnelEnds, Workload, ztunnel_with
 from tests.support.rigs.clusters import gone, put_all
@@ -72,7 +72,7 @@ class Peers:
     importer = "bench"
 
     def __init__(self) -> None:
-        self._world = World(Settings(cluster_id="c0", mode=RunMode.ADDON, only_asked_names=True))
+        self._world = new_world(Settings(cluster_id="c0", mode=RunMode.ADDON, only_asked_names=True))
         self._peers: list[PeerService] = []
         self._gateways: dict[str, TunnelEnds] = {}  # by address; ours has any other
         self._connections: dict[asyncio.StreamWriter, str] = {}

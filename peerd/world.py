@@ -1,45 +1,12 @@
 """All of derivation in one object, from changed inputs to the result.
 
-This file connects the collections, in dependency order. The rules are in these packages:
-
-    local/           the objects of this cluster, read without regard to other clusters
-    policy/          AuthorizationPolicy and PeerAuthentication
-    names/           which global names a service has
-    attachments/     policies and routes of waypoints and sidecars, and the names that they close
-    imports/         links, and the gateways and services of peers
-    combined/        global services: ours and the imported ones under each name
-    workloads/       the workloads of this cluster
-    gateways/        what our east-west gateways serve
-    exports/         what we offer to peers
-    network/         which calls between clusters the NetworkPolicies drop
-    differences/     how clusters differ in the policies of a service
-    routing/         where calls go
-    subsets/         which Pods of peers a DestinationRule's subsets get
-    mirrors/         what istiod sees of each peer in mode addon
-    global_entries/  the objects through which an istiod serves global names
-    local_weights/   the WorkloadEntries that give our own Pods a weight
-    objects/         all objects that peerd writes into its own cluster
-    incremental/     the engine that runs all of them
+This file connects the collections that both modes have, in dependency order. Each mode's package has a
+subclass that adds its own, and peerd/modes.py chooses between them.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import partial
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from peerd.addon.generation import Generation
-from peerd.addon.mirrors.gateway_replicas import gateway_replicas
-from peerd.addon.reports.backend_steering import BackendSteering
-from peerd.addon.reports.backends import Backends, SubsetStatus
-from peerd.addon.reports.istiod_limits import MisreadPolicies, SidecarCallers
-from peerd.addon.reports.refused_requests import RefusedRequests
-from peerd.addon.reports.subsets import SubsetStatuses
-from peerd.addon.routing.assignment import LoadAssignment
-from peerd.addon.routing.hop_routes import IstiodHopRoutes
-from peerd.addon.service_entries.lost_fields import UnsupportedServiceFields
-from peerd.addon.subsets.assignments import SubsetAssignments
-from peerd.addon.subsets.clusters import clusters_of_subsets
-from peerd.addon.subsets.envoy_shares import EnvoyShares
-from peerd.addon.subsets.gateway_routes import SubsetGatewayRoutes
 from peerd.derive.attachments.protections import Protections
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.combined.global_services import GlobalServices
@@ -80,7 +47,7 @@ from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
 from peerd.derive.network.closed_pods import ClosedPods
-from peerd.derive.objects.placement import EntryPlacements
+from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault
@@ -91,6 +58,7 @@ from peerd.derive.workloads.pods import Pods
 from peerd.derive.workloads.remote_machines import RemoteMachines
 from peerd.derive.workloads.slices import Slices
 from peerd.derive.workloads.workload_entries import WorkloadEntries
+from peerd.model.address import Service
 from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
@@ -100,20 +68,17 @@ from peerd.model.work_budget import SlowGateways
 from peerd.routing.flat_endpoints import FlatEndpoints
 from peerd.routing.probe_targets import ProbeTargets
 from peerd.routing.tables import RoutingTables
-from peerd.routing.unusual_routes import RoutesByName, by_link, unusual_routes
-from peerd.routing.urgency import Urgencies
+from peerd.routing.urgency import Encoding, Urgencies
 from peerd.routing.weights import Weights
-from peerd.standalone.hop_routes import HopRoutes
-from peerd.standalone.nearest_clusters import NearestClusters
 from peerd.status.differences import Differences
 from peerd.status.drained_names import DrainedNames
 from peerd.status.left_out_peers import LeftOutPeers
-from peerd.status.name_status import NameStatus
+from peerd.status.other_ingresses import OtherIngresses
 from peerd.status.other_segments import in_other_segments
 from peerd.status.served_names import ServedNames
 from peerd.status.unserved import Unserved
 
-_Offers = Collection[str, FederatedService]
+Exports = Collection[str, FederatedService]
 
 # These fields of a `Commit` cause writes to the API server, so they never show half of a change of health.
 _AFTER_LAST_STEP = frozenset({"generated", "federation", "obstacles", "routes", "diagnostics"})
@@ -130,33 +95,22 @@ class World:
     `transformations` counts all calls of derivation functions since the start.
     """
 
+    served_names: ServedNames
+
     def __init__(self, settings: Settings) -> None:
         self.engine = Engine()
         self.inputs = Inputs(self.engine, settings)
         self._reported: dict[tuple[str, Any], Exception] = {}
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
-        given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
+        self.given = given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
         self._pod_policies = PodPolicies(self.engine, given, ClosedPods(self.engine, given))
-        exports = self._export(given)
-        self._departures = Departures(self.engine, given, exports)
-        tables = self._route(given, exports)
-        self.waiting, self._tables = self.global_services.accepted.waiting, tables
-        self._assignments: Mapping[str, LoadAssignment] = {}
+        self._exports = self._export(given)
+        self._departures = Departures(self.engine, given, self._exports)
+        self._hop = self._offer_hop(given)
+        self.waiting = self.global_services.accepted.waiting
         self.in_other_segments = in_other_segments(self.engine, given, self._segments).values
-        left_out = LeftOutPeers(self.engine, given, tables.routing.backends)
-        obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
-        self._commit_as("obstacles", obstacles.table)
-        self._report(*obstacles.diagnostics, exports.outside.diagnostics)
-        self._report(exports.behind_waypoints.diagnostics, *Unserved(self.engine, given).diagnostics)
-        suspects = self._choose_probes(given, tables)
-        # Peers build a narrow name from the whole service.
-        whole = self.engine.filter("offers", (exports.table,), lambda to: not is_narrow(to.name))
-        offers = suspects.add_to(self.engine, whole)
-        if settings.mode.has_istiod:
-            self.served_names = self._with_mirrors(given, tables, offers, obstacles)
-        else:
-            self.served_names = self._without_mirrors(given, tables, offers, obstacles)
-        self._configure_gateways(given, exports)
+        self._commit_as("takeovers", self.global_services.takeovers)
+        self._report(*Unserved(self.engine, given).diagnostics)
         self.engine.submit([(self.mesh.anchor, ONLY, "mesh")])
 
     def _commit_as(self, field: str, *tables: Collection[Any, Any]) -> None:
@@ -227,9 +181,6 @@ class World:
             protections=Protections(engine, given, hostnames),
         )
         self._report(entries.diagnostics, hostnames.diagnostics, allocations.diagnostics, *names.diagnostics)
-        # In mode addon, istiod allocates the addresses (decision D28).
-        if not settings.mode.has_istiod:
-            self._commit_as("wanted_hosts", engine.union("wanted hosts", names.wanted, entries.wanted))
         return GivenNames(
             **vars(given),
             claims=claims,
@@ -257,7 +208,7 @@ class World:
         workloads = (self.pods.wire, self.pods.copies, *ownership.workloads)
         unlisted = UnlistedDomains(engine, given, peers=given.peers.table, info=info.table)
         self._commit_as("policies", policies.wire, unlisted.rule)
-        self._report(info.diagnostics, *policies.diagnostics, unlisted.diagnostics)
+        self._report(info.diagnostics, *policies.diagnostics)
         self._report(slices.diagnostics, entries.diagnostics)
         return GivenWorkloads(
             **vars(given),
@@ -299,156 +250,55 @@ class World:
         self._report(*links.diagnostics, replicas.diagnostics)
         return targets
 
-    def _route(self, given: GivenWorkloads, exports: Summaries) -> RoutingTables:
-        engine, names = self.engine, self.global_services
-        hop_targets = self._offer_hop(given)
-        self._placement = EntryPlacements(engine, given, exports.outside.table)
-        tables = RoutingTables(
-            engine,
-            given,
-            exports,
-            hop_targets,
-            self._placement.selects_local_endpoints,
-            pod_policies=self._pod_policies,
-        )
-        self.flat = flat = FlatEndpoints(engine, given, tables.routing)
-        services = engine.union(
-            "all services", tables.stand_ins.services, names.local_wire, tables.for_machines, names.wire
-        )
-        if not given.settings.mode.has_istiod:
-            services = engine.union(
-                "services by port", tables.routing.ports.services(engine, services), services
-            )
-        gateways = engine.union("all gateway workloads", flat.gateways, given.endpoints.outside.gateways)
-        workloads = (*given.workloads, tables.remote.wire, flat.wire)
-        self._weights = weights = Weights(
-            engine, given.settings, tables.routing, services=services, workloads=workloads
-        )
-        replaced: list[Collection[str, Any]] = [weights.services]
-        if not given.settings.mode.has_istiod:
-            hop = HopRoutes(engine, given, tables, weights)
-            self._commit_as("hop_routes", hop.table)
-            replaced.insert(0, hop.services)
-        services = engine.union("services as ztunnels get them", *replaced, services)
-        self._commit_as("addresses", services, gateways, *workloads, weights.copies)
-        self._report(
-            tables.remote.diagnostics,
-            DrainedNames(engine, given, tables.routing).diagnostics,
-            *flat.diagnostics,
-        )
-        self._report(*tables.steering.diagnostics, *tables.routing.diagnostics, tables.conflicts.diagnostics)
-        return tables
+    def _route(self, tables: RoutingTables) -> Collection[str, Service]:
+        """Take over the routing of a mode, and return all Services as it leaves them."""
+        engine, names, self._tables = self.engine, self.global_services, tables
+        self.flat = FlatEndpoints(engine, self.given, tables.routing)
+        self._workloads = (*self.given.workloads, tables.remote.wire, self.flat.wire)
+        self._report(tables.remote.diagnostics, DrainedNames(engine, self.given, tables.routing).diagnostics)
+        self._report(*self.flat.diagnostics, *tables.steering.diagnostics)
+        self._report(tables.routing.diagnostics, tables.conflicts.diagnostics)
+        services = tables.stand_ins.services, names.local_wire, tables.for_machines, names.wire
+        return engine.union("all services", *services)
 
-    def _choose_probes(self, given: GivenWorkloads, tables: RoutingTables) -> Suspects:
-        """Commit what we probe, and return what peers should probe."""
+    def _commit_addresses(self, weights: Weights, *replaced: Collection[str, Service]) -> None:
+        engine, outside = self.engine, self.given.endpoints.outside
+        gateways = engine.union("all gateway workloads", self.flat.gateways, outside.gateways)
+        services = engine.union("services as ztunnels get them", *replaced, weights.services, weights.usual)
+        self._commit_as("addresses", services, gateways, *self._workloads, weights.copies)
+
+    def _find_obstacles(self) -> Obstacles:
+        engine, given, exports, tables = self.engine, self.given, self._exports, self._tables
+        left_out = LeftOutPeers(engine, given, tables.routing.backends)
+        obstacles = Obstacles(engine, given, exports, left_out.explain, tables.inbound.table)
+        self._commit_as("obstacles", obstacles.table)
+        self._report(
+            *obstacles.diagnostics, exports.outside.diagnostics, exports.behind_waypoints.diagnostics
+        )
+        return obstacles
+
+    def _choose_probes(self) -> Exports:
+        """Commit what we probe, and return our exports with what peers should probe."""
+        given, tables = self.given, self._tables
         targets = ProbeTargets(self.engine, given, accepted=self.flat.owned)
         self._commit_as("probed_links", targets.links)
         self._commit_as("probed_services", targets.services)
         self._commit_as("probed_endpoints", targets.endpoints)
         suspects = Suspects(self.engine, given, tables.inbound.table)
         self._commit_as("gateway_pods", suspects.gateway_pods)
-        return suspects
+        # Peers build a narrow name from the whole service.
+        whole = self.engine.filter("offers", (self._exports.table,), lambda to: not is_narrow(to.name))
+        return suspects.add_to(self.engine, whole)
 
-    def _with_mirrors(
-        self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers, obstacles: Obstacles
-    ) -> ServedNames:
-        engine, past = self.engine, tables.past
-        self._commit_as("gateway_clusters", past.clusters)
-        self._commit_as("compared_waypoints", self.global_services.rollouts.compared)
-        if given.settings.sends_digests:
-            offers = past.add_to(engine, offers)
-        differences = self._compare_policies(given, tables, offers)
-        generation = self._generation(given, tables)
-        assignments, mirrors, gateway, subsets = generation.for_addon(self.flat.owned)
-        self._assignments = assignments.values
-        self._for_envoys = partial(tables.exports.groups.add_to, engine, avoided=generation.avoided)
-        self._commit_as("gateway_endpoints", self._for_envoys(past.endpoints))
-        self._commit_as("hop_replicas", gateway.probed)
-        self._commit_as("gateway_egress", gateway.egress.table)
-        self._report(*gateway.diagnostics(engine, assignments))
-        self._commit_as("mirrors", mirrors.networks.mirrors)
-        self._commit_as("mirrored", *mirrors.tables)
-        self._commit_as("mirror_uses", mirrors.uses)
-        self._commit_as("envoy_pools", mirrors.envoy_pools)
-        self._commit_as("gateway_replicas", gateway_replicas(engine, given))
-        shares = EnvoyShares(engine, given, tables, assignments, subsets.table)
-        self._report(shares.diagnostics)
-        shown = shares.assignments
-        routes = engine.derive("unusual routes by name", shown, lambda _c, _k, to: to.routes or None)
-        backends = Backends(engine, given, tables.routing, shown, self._serve_subsets(given, subsets))
-        status = NameStatus(engine, given, tables, obstacles, routes, backends=backends.table)
-        self._commit_as("federation", status.table)
-        self._commit_objects(given, generation)
-        self._commit_as("hop_routes", IstiodHopRoutes(engine, given, tables, assignments).table)
-        self._commit_as("routes", engine.derive_many("unusual routes", routes, by_link))
-        self._report(past.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, routes))
-        self._report(BackendSteering(engine, given, tables.steering.table).diagnostics)
-        self._report(RefusedRequests(engine, self.global_services, tables.ingresses, assignments).diagnostics)
-        routed = clusters_of_subsets(engine, given, assignments, subsets.table)
-        return ServedNames(
-            given,
-            tables,
-            differences,
-            routes,
-            shown.values,
-            status=status.table.values,
-            subsets=routed.values,
-            earlier={},
-        )
-
-    def _serve_subsets(
-        self, given: GivenWorkloads, subsets: SubsetAssignments
-    ) -> Collection[str, SubsetStatus]:
-        """Commit what our gateway needs for subsets, and return their status."""
-        gateway, addresses = SubsetGatewayRoutes(self.engine, given, subsets), subsets.addresses
-        self._commit_as("hop_listeners", addresses.listeners)
-        self._commit_as("hop_replicas", addresses.probed)
-        self._commit_as("hop_targets", gateway.targets)
-        self._commit_as("subset_callers", addresses.callers)
-        self._commit_as("subset_refusals", subsets.egress.refusals)
-        self._commit_as("subset_routes", gateway.routes)
-        self._commit_as("subset_groups", gateway.wanted)
-        status = SubsetStatuses(self.engine, given, subsets.table, addresses.faults)
-        self._report(status.diagnostics)
-        return status.table
-
-    def _without_mirrors(
-        self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers, obstacles: Obstacles
-    ) -> ServedNames:
-        differences = self._compare_policies(given, tables, offers)
-        unusual = unusual_routes(self.engine, tables.routing, tables.override_routes)
-        routes: RoutesByName = self.engine.index(
-            "unusual routes by name", unusual, lambda key, _route: (key[0],)
-        )
-        earlier, routes = routes, NearestClusters(self.engine, given, tables, routes).routes
-        if given.settings.mode.writes_objects:
-            generation = self._generation(given, tables)
-            generation.without_istiod()
-            self._commit_objects(given, generation)
-        else:
-            self._commit_as("takeovers", self.global_services.takeovers)
-        status = NameStatus(self.engine, given, tables, obstacles, routes)
-        self._commit_as("federation", status.table)
-        self._commit_as("routes", unusual)
-        self._report(tables.outbound.diagnostics(self.engine, earlier))
-        return ServedNames(
-            given,
-            tables,
-            differences,
-            routes,
-            {},
-            status=status.table.values,
-            subsets={},
-            earlier=earlier.values,
-        )
-
-    def _compare_policies(self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers) -> Differences:
-        engine = self.engine
+    def _compare_policies(self, offers: Exports) -> Differences:
+        engine, given, tables = self.engine, self.given, self._tables
         digests = Digests(engine, given, pods=self._pod_policies, summaries=tables.exports)
         self._commit_as("exports", digests.add_to(engine, offers) if given.settings.sends_digests else offers)
         return Differences(engine, given, self._pod_policies.groups, digests, tables.exports)
 
-    def _configure_gateways(self, given: GivenWorkloads, exports: Summaries) -> None:
+    def _configure_gateways(self) -> GatewayConfig:
+        """Commit all that our gateways serve, except the result's `endpoints`."""
+        given, exports = self.given, self._exports
         own = GatewayConfig(
             self.engine,
             given,
@@ -463,34 +313,17 @@ class World:
         self._commit_as("gateway_listeners", own.listeners)
         self._commit_as("gateway_bridges", own.bridges.ways)
         self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters, own.bridges.clusters)
-        endpoints = self._for_envoys(own.endpoints) if given.settings.mode.has_istiod else own.endpoints
-        self._commit_as("gateway_endpoints", endpoints, own.sidecars.endpoints, own.bridges.endpoints)
+        self._commit_as("gateway_endpoints", own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
+        return own
 
-    def _generation(self, given: GivenWorkloads, tables: RoutingTables) -> Generation:
-        return Generation(
-            self.engine,
-            given,
-            segments=self._segments,
-            placement=self._placement,
-            tables=tables,
-            flat=self.flat.wire,
-            weights=self._weights,
-        )
+    def _commit_objects(self, *tables: Collection[str, Any]) -> None:
+        """Commit the objects that peerd generates in its own cluster, by `<Kind>/<namespace>/<name>`."""
+        self._commit_as("generated", ServiceImports(self.engine, self.given).table, *tables)
+        self._report(OtherIngresses(self.engine, self.given, self._exports).diagnostics)
 
-    def _commit_objects(self, given: GivenWorkloads, generation: Generation) -> None:
-        engine = self.engine
-        self._commit_as("generated", *generation.tables)
-        self._commit_as("takeovers", self.global_services.takeovers)
-        self._report(*generation.diagnostics)
-        if given.settings.mode.has_istiod:
-            callers = SidecarCallers(engine, given, workloads=given.workloads)
-            lost = UnsupportedServiceFields(engine, given, workloads=given.workloads)
-            self._report(callers.diagnostics, lost.diagnostics)
-            misread = MisreadPolicies(
-                engine, given, of_peers=self._trust.in_placeholders, sidecars=callers.by_namespace
-            )
-            self._report(misread.diagnostics)
+    def _encoding(self, _key: str) -> Encoding:
+        return Encoding()
 
     @property
     def transformations(self) -> int:
@@ -508,7 +341,7 @@ class World:
 
     def let_imports_wait(self, slow_gateways: SlowGateways = frozenset) -> None:
         """From now on, a change of a peer that ends no failing call stays in `waiting` until its release."""
-        Urgencies(self.global_services, self._tables, self._assignments, slow_gateways).start(self.waiting)
+        Urgencies(self.global_services, self._tables, self._encoding, slow_gateways).start(self.waiting)
 
     def apply(self, changes: Iterable[Change]) -> None:
         """Queue changes for the next batch. May be called at any time."""

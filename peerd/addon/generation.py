@@ -1,4 +1,4 @@
-"""Everything that peerd generates in its own cluster: the tables behind `Commit.generated`."""
+"""Connects the collections that show peers to istiod: mirrors, and generated objects."""
 
 from typing import Any
 
@@ -14,71 +14,44 @@ from peerd.addon.mirrors.sizes import MirrorSizes
 from peerd.addon.mirrors.spreading import Spreading
 from peerd.addon.mirrors.subset_endpoints import SubsetEndpoints
 from peerd.addon.reports.addon_limits import AddonLimits
-from peerd.addon.reports.ingress_limits import IngressLimits
-from peerd.addon.reports.istiod_limits import check_flags
 from peerd.addon.reports.lost_shares import LostShares
 from peerd.addon.reports.standby_load import StandbyLoad
-from peerd.addon.routing.assignment import LoadAssignment
 from peerd.addon.routing.load_assignments import LoadAssignments
 from peerd.addon.routing.local_gateway import LocalGateway
+from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.service_entries.detours import GlobalDetours, served_names
-from peerd.addon.service_entries.istiod_weights import SteeringLimits, pods_of_global_names
+from peerd.addon.service_entries.istiod_weights import pods_of_global_names
 from peerd.addon.service_entries.lost_fields import lost_ports
 from peerd.addon.service_entries.mixing_problems import MixingProblems
 from peerd.addon.service_entries.ordinary_name_entries import OrdinaryNameEntries
 from peerd.addon.service_entries.peer_entries import PeerGatewayEndpoints
 from peerd.addon.service_entries.remote_sidecars import RemoteSidecars
 from peerd.addon.service_entries.routed_entries import RoutedEntries
+from peerd.addon.service_entries.service_entries import IstiodServiceEntries
 from peerd.addon.service_entries.workload_entries import RemoteWorkloadEntries
 from peerd.addon.subsets.assignments import SubsetAssignments
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Engine
-from peerd.derive.names.segments import Segments
-from peerd.derive.objects.placement import EntryPlacements
-from peerd.derive.objects.service_entries import GlobalServiceEntries
-from peerd.derive.objects.service_imports import ServiceImports
-from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.routing.tables import RoutingTables
-from peerd.routing.weights import Weights
-from peerd.status.other_ingresses import OtherIngresses
+from peerd.routing.flat_endpoints import FlatEndpoints
 
 
 class Generation:
-    """Tables of Generated records under `<Kind>/<namespace>/<name>`. Call one method, that of the mode."""
+    """Builds the `mirrors`, and `tables` of generated objects under `<Kind>/<namespace>/<name>`."""
 
     def __init__(
         self,
         engine: Engine,
         given: GivenWorkloads,
-        *,
-        segments: Segments,
-        placement: EntryPlacements,
-        tables: RoutingTables,
-        flat: Collection[str, Workload],
-        weights: Weights,
+        tables: IstiodTables,
+        services: IstiodServiceEntries,
+        pods: FlatEndpoints,
     ) -> None:
-        self._engine, self._given, self._placement = engine, given, placement
-        self._tables, self._flat, self._weights = tables, flat, weights
-        self._services = GlobalServiceEntries(
-            engine, given, segments=segments, placement=placement, weighted=weights.plans, mixed=tables.mixed
-        )
-        self.tables: list[Collection[str, Any]] = [ServiceImports(engine, given).table]
-        self.diagnostics: list[Collection[str, Diagnostic]] = []
-
-    def without_istiod(self) -> None:
-        """Write only ServiceEntries. They record addresses and takeovers, and policies can refer to them."""
-        self.tables.append(self._services.table)
-        self.diagnostics.append(OtherIngresses(self._engine, self._given, self._tables.exports).diagnostics)
-
-    def for_addon(
-        self, same_network_pods: Collection[tuple[str, str], Workload]
-    ) -> tuple[Collection[str, LoadAssignment], MirrorContents, LocalGateway, SubsetAssignments]:
-        engine, given, tables, routing = self._engine, self._given, self._tables, self._tables.routing
-        detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, tables=tables)
-        gateway = LocalGateway(engine, given, tables, detours.by_name)
+        routing, flat, same_network_pods = tables.routing, pods.wire, pods.owned
+        detours = GlobalDetours(engine, given, entries=services.table, flat=flat, tables=tables)
+        self.gateway = gateway = LocalGateway(engine, given, tables, detours.by_name)
         sidecars = RemoteSidecars(engine, given, routing, near=detours.near)
-        of_peers = (tables.remote.wire, self._flat, sidecars.table)
+        of_peers = (tables.remote.wire, flat, sidecars.table)
         targets = MirrorTargets(engine, given, detours.by_name).table
         wanted = LoadAssignments(engine, given, tables, targets, of_peers, local_gateway=gateway)
         called_by_envoys = names_called_by_envoys(engine, given, wanted.envoys, wanted.facts)
@@ -88,23 +61,23 @@ class Generation:
             tables,
             wanted.facts,
             called_by_envoys=called_by_envoys,
-            service_entries=self._services.targets,
+            service_entries=services.targets,
         )
-        selectors, label_subsets = self._services.pod_selectors, tables.exports.groups.subsets
+        selectors, label_subsets = services.pod_selectors, tables.exports.groups.subsets
         listed = ListedPods(
-            engine, given, selectors, label_subsets, entries=self._services.targets, weighted=demands.table
+            engine, given, selectors, label_subsets, entries=services.targets, weighted=demands.table
         )
         weighted = WeightedPods(
             engine, given, engine.union("demands for entries", demands.table, listed.demands)
         )
         self.avoided, lacking_ports = listed.follow(engine, weighted.table)
         sizes = MirrorSizes(engine, wanted.assignments(engine, weighted.table), called_by_envoys)
-        assignments = sizes.assignments
-        subsets = SubsetAssignments(engine, given, tables, assignments, same_network_pods)
+        self.assignments = assignments = sizes.assignments
+        self.subsets = subsets = SubsetAssignments(engine, given, tables, assignments, same_network_pods)
         spreading = Spreading(engine, given, called_by_envoys, assignments, subsets.table, facts=wanted.facts)
         groups = SubsetEndpoints(engine, subsets.table, spreading.table)
         by_gateway = LocalMirror(engine, assignments, gateway.address)
-        mirrors = MirrorContents(
+        self.mirrors = mirrors = MirrorContents(
             engine,
             given,
             tables,
@@ -122,49 +95,37 @@ class Generation:
         peers = PeerGatewayEndpoints(
             engine, given, assignments, mirrors.networks.switched_off, spreading.table, subsets=subsets.table
         )
-        self._report_limits_of_istiod()
-        reweighted = pods_of_global_names(engine, assignments, self._flat)
-        called = engine.union("weighted workloads on our network", reweighted, self._flat)
+        reweighted = pods_of_global_names(engine, assignments, flat)
+        called = engine.union("weighted workloads on our network", reweighted, flat)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
         with_weights: tuple[Collection[str, Any], ...] = heavy, groups.heavy, weighted.hidden_entries
         needed = engine.union("ordinary names with weighted entries", *with_weights)
-        local = OrdinaryNameEntries(engine, given, self._placement, needed, self._tables.routing.ports.table)
-        routed = RoutedEntries(engine, self._services.table, detours, assignments, weighted.table)
+        local = OrdinaryNameEntries(engine, given, tables.placement, needed, tables.routing.ports.table)
+        routed = RoutedEntries(engine, services.table, detours, assignments, weighted.table)
         entries = engine.union("all generated service entries", routed.table, local.table)
-        self.tables += [
+        self.tables: list[Collection[str, Any]] = [
             entries,
             routed.second,
             detours.table,
             mirrors.entries,
-            groups.entries(engine, self._services.table, local.table),
+            groups.entries(engine, services.table, local.table),
             weighted.entries,
         ]
         remote = RemoteWorkloadEntries(engine, given, routing)
-        self.tables.append(remote.derive(engine, self._services.targets, endpoints))
+        self.tables.append(remote.derive(engine, services.targets, endpoints))
         self.tables.append(remote.derive(engine, local.targets, mirrors.weighted_pods))
         limits = AddonLimits(engine, given, tables, assignments)
+        self.diagnostics: list[Collection[str, Diagnostic]] = [services.diagnostics]
         self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics, lacking_ports]
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
         self.diagnostics += [
             spreading.diagnostics,
             check_gateway_families(engine, given, assignments, called_by_envoys),
-            OtherIngresses(engine, given, tables.exports).diagnostics,
             MixingProblems(engine, tables, assignments, gateway.obstacles).diagnostics,
             LostShares(engine, given, tables.steering.table, assignments).diagnostics,
             StandbyLoad(engine, given, tables, assignments).diagnostics,
         ]
         if given.settings.global_names:
             self.diagnostics.append(engine.derive_many("lost ports", given.global_services.names, lost_ports))
-        return assignments, mirrors, gateway, subsets
-
-    def _report_limits_of_istiod(self) -> None:
-        engine, given, tables = self._engine, self._given, self._tables
-        steering = SteeringLimits(engine, given, tables, self._weights)
-        flags = engine.derive_many(
-            "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod)
-        )
-        self.diagnostics += [self._services.diagnostics, steering.diagnostics, flags]
-        if tables.routing.waypoints:
-            self.diagnostics += IngressLimits(engine, given, tables.ingresses, tables.routing).diagnostics

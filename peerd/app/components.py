@@ -39,6 +39,7 @@ from peerd.model.resource import (
     ResourceChange,
 )
 from peerd.model.work_budget import WorkBudget
+from peerd.modes import new_world
 from peerd.observe.own_traffic import OwnTraffic
 from peerd.observe.page.history import History
 from peerd.observe.peer_dials import PeerDials
@@ -54,7 +55,6 @@ from peerd.sources.joined import JoinedSource
 from peerd.state.directory import StateLock, lineage, prepare, replica
 from peerd.state.keyed_log import Table
 from peerd.status.call_watch import CallWatch
-from peerd.world import World
 from peerd.xds.ads import AdsService, ztunnel_rules
 from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.store import ResourceStore
@@ -87,7 +87,7 @@ class Components:
             self.instance,
             sends_addresses=not config.mode.has_istiod,
         )
-        self.world = World(derivation_settings(config))
+        self.world = new_world(derivation_settings(config))
         budget = WorkBudget(lambda: self.paths.slow_links())  # noqa: PLW0108 (the paths are made later)
         self.pipeline = Pipeline(self.world, self.store, self._committed, self._for_gateways, budget)
         self._hop = LocalHop(config, parts, self.pipeline.submit)
@@ -314,7 +314,7 @@ class Components:
             unsynced=self.federation.unsynced,
             unknown=self.federation.unknown,
             present=lambda name: addresses.get(name) is not None,
-            world=self.world,
+            given=self.world.given,
         )
         return AdsService(
             self.store,

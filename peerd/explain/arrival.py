@@ -7,7 +7,6 @@ from fractions import Fraction
 import msgspec
 
 from peerd.derive.policy.admission import Admission, Connection, admission, applies
-from peerd.derive.policy.istiod_gaps import GAP_CODES
 from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
 from peerd.explain import network
 from peerd.explain.caller import Caller
@@ -19,8 +18,10 @@ from peerd.model.address import TunnelProtocol, Workload
 from peerd.model.authorization import Action
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.problems.calls import CallProblem
+from peerd.model.problems.policies import PolicyProblem
 
 _Ports = Callable[[Workload], int]
+_GAP_CODES = {PolicyProblem.SelectorEmpty.code, PolicyProblem.IstiodMayDropCondition.code}
 _PODS = "{pods}"  # in the text of a judgement, this stands for the names of all endpoints that have it
 
 
@@ -151,7 +152,7 @@ def _doubt_about_istiod(view: View, workload: Workload, answer: Admission, who: 
     applied = (each for each in view.records.policies if applies(each, workload) and not each.dry_run)
     deciding = [each for each in answer.policies if each.action is Action.DENY] or applied
     problems = view.served.problems_of(*(f"AuthorizationPolicy/{each.resource_name}" for each in deciding))
-    gap = next((each for each in problems if each.code in GAP_CODES), None)
+    gap = next((each for each in problems if each.code in _GAP_CODES), None)
     if gap is None:
         return None
     level, verb = (Level.UNKNOWN, "admit") if answer.admitted else (Level.ERROR, "refuse")

@@ -22,9 +22,9 @@ from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
 from peerd.model.service_details import ServiceDetails
+from peerd.modes import new_world
 from peerd.sources.decode import DecodeError, decode_checked
 from peerd.status.service_conditions import FEDERATED
-from peerd.world import World
 from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload
 
@@ -33,7 +33,7 @@ def derived_view(call: Call, objects: Objects, context: str) -> View:
     services = (tree for (kind, _), trees in objects.lists.items() if kind == "Service" for tree in trees)
     details = next((found for found in map(details_of, services) if found.cluster), ServiceDetails(context))
     cluster, has_names = details.cluster, details.only_asked_names or not details.no_global_names
-    world = World(
+    world = new_world(
         Settings(
             cluster_id=cluster,
             system_namespace=objects.system_namespace,

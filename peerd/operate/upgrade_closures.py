@@ -89,9 +89,9 @@ class _UpgradedCluster:
         problems: list[Diagnostic],
         names: list[NameRow],
     ) -> None:
-        from peerd.world import World  # noqa: PLC0415 (only an upgrade needs all of derivation)
+        from peerd.modes import new_world  # noqa: PLC0415 (only an upgrade needs all of derivation)
 
-        self._world = World(settings)
+        self._world = new_world(settings)
         self._shown = {(each.object, each.code) for each in problems}
         self._called = {
             (f"{name.namespace}/{name.host}", to.gateway): f"Service/{name.namespace}/{name.name}"

@@ -7,17 +7,17 @@ calls would fail there into dangers.py.
 from collections.abc import Iterator
 from functools import lru_cache
 
-from peerd.addon.waypoints.peer_waypoints import PeerWaypoints
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.differences.pod_rules import Mismatch, PodPolicies
+from peerd.derive.differences.pod_rules import Mismatch
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import ServiceInfo
 from peerd.model.dangers import Danger, Proxies, Verdict
 from peerd.model.federation import count_healthy
 from peerd.model.record import shared
 from peerd.model.routing import WHOLE, Health, Reason
+from peerd.routing.dangers import Dangers
+from peerd.routing.facts import RoutingFacts
 from peerd.routing.shares import Backend, Rank
 
 ImportKey = tuple[str, str]  # the link, and the service's `<namespace>/<name>`
@@ -40,27 +40,20 @@ class Backends:
     """Keeps the backends of each import in `table`, and their sums by hostname in `pools`.
 
     A hostname may have thousands of peers. A *pool* stands for all that are equally healthy and have the same
-    verdict. *blocked* has the imports that NetworkPolicies close to all known callers, and *merged* the local
-    services that istiod merges with peers.
+    verdict. *blocked* has the imports that rank low because NetworkPolicies close them to all known callers.
     """
 
     def __init__(
         self,
         engine: Engine,
         given: GivenNames,
-        *,
-        waypoints: PeerWaypoints | None,
-        pod_policies: PodPolicies,
+        facts: RoutingFacts,
+        dangers: Dangers,
         blocked: Collection[ImportKey, bool],
-        dangers: Collection[ImportKey, NamedDangers],
-        merged: Collection[str, ServiceInfo],
     ) -> None:
         self._names = names = given.global_services
-        self._is_addon = given.settings.mode.has_istiod
-        self._waypoints, self.blocked, self._merged = waypoints, blocked, merged
-        self._pod_policies = pod_policies
-        self.dangers = dangers
-        joined = names.taken_over, names.flat_endpoints, blocked, dangers
+        self._pod_policies, self.blocked, self.dangers = facts.pod_policies, blocked, dangers.table
+        joined = names.taken_over, names.flat_endpoints, blocked, self.dangers
         self.table = engine.derive("backends", names.imports, self._of_import, joined=joined)
         self.pools = engine.tally("pools of backends", self.table, _pools)
         self._present = engine.view("names with a pool", self.pools, lambda _old, _new: True)
@@ -84,9 +77,7 @@ class Backends:
         return backend if for_sidecars else _with_dangers(backend, key, ctx.get(self.dangers, place))
 
     def is_blocked(self, ctx: Context, to: Import) -> bool:
-        return (
-            self._is_addon and ctx.get(self.blocked, (to.origin.peer, to.service.resource_name)) is not None
-        )
+        return ctx.get(self.blocked, (to.origin.peer, to.service.resource_name)) is not None
 
     def has(self, ctx: Context, key: str) -> bool:
         """Return whether a peer that is not closed has ready endpoints for a name."""
@@ -105,15 +96,14 @@ class Backends:
         service = ctx.get(self._names.local_wire, key) or ctx.get(self._names.wire, key)
         return service is not None and service.has_waypoint
 
+    def _keys(self, ctx: Context, imported: Import) -> tuple[str, ...]:
+        return self._names.all_keys(ctx, imported, ctx.same(self._names.taken_over))
+
     def _of_import(self, ctx: Context, _key: ImportKey, imported: Import) -> NamedBackends | None:
-        keys = self._names.all_keys(ctx, imported, ctx.same(self._names.taken_over))
-        if not self._is_addon and imported.replaces_waypoint:
-            keys += tuple(stand_in_key(key) for key in keys if not imported.is_closed(key))
-        total, is_blocked = ctx.same(self._names.flat_endpoints), self._is_addon and ctx.same(self.blocked)
+        keys, total = self._keys(ctx, imported), ctx.same(self._names.flat_endpoints)
+        is_blocked = ctx.same(self.blocked) is True
         arrived = total.amount if total else 0
-        named = [
-            (key, self._backend(ctx, imported, key, arrived, is_blocked=bool(is_blocked))) for key in keys
-        ]
+        named = [(key, self._backend(ctx, imported, key, arrived, is_blocked=is_blocked)) for key in keys]
         dangers = ctx.same(self.dangers)
         return tuple((key, _with_dangers(to, key, dangers)) for key, to in named) or None
 
@@ -149,13 +139,7 @@ class Backends:
         """Return whether closed names, trust and policies let us call a peer, and why it is closed."""
         if reason := self._why_closed(ctx, to, key, sidecars=sidecars):
             return Verdict.CLOSED, reason
-        if mismatch.policies:
-            return Verdict.CLOSED, Reason.LACKS_POLICY
-        if self._waypoints is None:
-            return Verdict.OPEN, None
-        info = ctx.get(self._merged, key)
-        stands_by = info is not None and self._waypoints.standby_cause(ctx, info, to, key.partition("/")[2])
-        return Verdict.STRICT_STANDBY if stands_by else Verdict.OPEN, None
+        return (Verdict.CLOSED, Reason.LACKS_POLICY) if mismatch.policies else (Verdict.OPEN, None)
 
     def _why_closed(self, ctx: Context, to: Import, key: str, *, sidecars: bool) -> Reason | None:
         if to.is_closed(key):
@@ -165,11 +149,7 @@ class Backends:
         refusal = to.origin.admission.envoy_to_envoy if sidecars else to.refusal
         if refusal or to.health is Health.NO_ADDRESS:
             return refusal or Reason.NO_GATEWAY
-        if to.refusal_of_envoys and self.has_waypoint(ctx, key):
-            return to.refusal_of_envoys
-        return (
-            Reason.OTHER_POLICIES if self._waypoints and self._waypoints.loses_policy(ctx, to, key) else None
-        )
+        return to.refusal_of_envoys if to.refusal_of_envoys and self.has_waypoint(ctx, key) else None
 
 
 def _with_dangers(to: Backend, key: str, dangers: NamedDangers | None) -> Backend:

@@ -4,37 +4,16 @@ from collections.abc import Callable
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.model.routing import OWN_CLUSTER, Reason
-from peerd.routing.backends import Backends
-from peerd.routing.port_plans import PortPlans
-from peerd.routing.steering_policies import SteeringPolicy
+from peerd.model.routing import Reason
 
 
 class OwnPods:
-    """A *key* is a hostname's `<namespace>/<host>`, and a *service* the `<namespace>/<name>` behind it.
+    """A *key* is a hostname's `<namespace>/<host>`, and a *service* the `<namespace>/<name>` behind it."""
 
-    Our Pods count only if they have the main port, so `ports` is made here. *istiod_has_ours* says whether an
-    istiod would give a global name the local endpoints of a service.
-    """
-
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        backends: Backends,
-        *,
-        exports: Summaries,
-        steering: Collection[str, SteeringPolicy],
-        istiod_has_ours: Callable[[Context, str], bool],
-        merged: Collection[str, ServiceInfo],
-    ) -> None:
-        self._is_addon, self._istiod_has_ours = given.settings.mode.has_istiod, istiod_has_ours
+    def __init__(self, engine: Engine, given: GivenNames, exports: Summaries) -> None:
         self._scoped, self._hostnames, self._exports = given.global_services.scoped, given.hostnames, exports
-        self.ports = PortPlans(
-            engine, given, backends, exports=exports, steering=steering, serving=self._serving, merged=merged
-        )
         self._states = engine.memo("our own part in names", self._compute_state)
 
     def local_state(self, ctx: Context, service: str, key: str) -> Reason:
@@ -57,18 +36,6 @@ class OwnPods:
         """Return whether the waypoints of peers should take the calls of a name, because ours is down."""
         return self.local_state(ctx, service, key) is Reason.WAYPOINT_DOWN
 
-    def is_idle(self, ctx: Context, host: str) -> bool:
-        """Return whether *host* is a Service of this cluster without a ready endpoint."""
-        services = (each for each in ctx.find(self._hostnames.by_host, host) if each.source == SERVICE)
-        return any(not self._exports.count_endpoints(ctx, each.key) for each in services)
-
-    def is_replaced(self, ctx: Context, info: ServiceInfo, key: str) -> bool:
-        """Return whether our ready Pods do not count for a hostname, as only peers serve its main port."""
-        if not self._is_addon or not self._exports.has_uneven_pods(ctx, info):
-            return False
-        plan = ctx.get(self.ports.table, key)
-        return plan is not None and OWN_CLUSTER in plan.replaced
-
     def local_service(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
         """Return the local service behind a global name, an alias or an ordinary name, or None."""
         local = ctx.get(self._hostnames.table, key)
@@ -80,11 +47,9 @@ class OwnPods:
         return scoped.info if key.partition("/")[2] in {scoped.definition.host, *scoped.aliases} else None
 
     def _compute_state(self, ctx: Context, place: tuple[str, str]) -> Reason:
-        info = self.local_service(ctx, *place)
-        is_replaced = info is not None and self.is_replaced(ctx, info, place[1])
-        return Reason.NO_ENDPOINTS if is_replaced else self._state_of(ctx, info, *place)
+        return self._state_of(ctx, self.local_service(ctx, *place), *place)
 
-    def _serving(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
+    def serving(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
         """Return the local service behind a hostname, if it could take the calls of some port."""
         info = self.local_service(ctx, service, key)
         return info if self._state_of(ctx, info, service, key) is Reason.SERVING else None
@@ -95,6 +60,7 @@ class OwnPods:
             return Reason.NO_ENDPOINTS
         if self._exports.is_waypoint_down(ctx, info):
             return Reason.WAYPOINT_DOWN
-        if self._is_addon and key != info.key and not self._istiod_has_ours(ctx, service):
-            return Reason.NO_ENDPOINTS
-        return Reason.SERVING if self._exports.count_endpoints(ctx, info.key) else Reason.NO_ENDPOINTS
+        return Reason.SERVING if self._has_endpoints(ctx, info, service, key) else Reason.NO_ENDPOINTS
+
+    def _has_endpoints(self, ctx: Context, info: ServiceInfo, _service: str, _key: str) -> bool:
+        return self._exports.count_endpoints(ctx, info.key) > 0

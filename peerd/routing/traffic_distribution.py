@@ -13,23 +13,18 @@ from functools import lru_cache
 from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.limits import SELECTED_ACCOUNTS
-from peerd.model.address import LoadBalancing, Locality, Mode, Scope
+from peerd.model.address import LoadBalancing, Locality, Scope
 from peerd.model.federation import count_healthy
-from peerd.model.keys import DISTRIBUTION
-from peerd.model.record import Record, shared
-from peerd.routing.mixed_names import MixedNames
+from peerd.model.record import Record
 from peerd.routing.shares import Backend
-from peerd.routing.steering_plan import SteeringPlan
 
 _ELSEWHERE, _SAME_REGION, _SAME_ZONE, _SAME_NETWORK = range(4)
+Locator = Callable[[Backend, Import], Backend]
 Place = tuple[bool, Locality]  # whether it is on our network, and where
 
 
@@ -52,76 +47,27 @@ class Preference(Record, frozen=True):
 class Preferences:
     """Reads the traffic distribution of each hostname. `zones` has the zones of the local nodes."""
 
-    def __init__(self, engine: Engine, given: GivenNames, exports: Summaries, mixed: MixedNames) -> None:
-        self._mixed, self._has_mirrors = mixed, given.settings.mode.has_istiod
+    def __init__(self, engine: Engine, given: GivenNames) -> None:
         self._names = given.global_services
-        self._hostnames = given.hostnames.table
-        self._namespaces = given.inputs.namespaces
-        self._exports = exports
         nodes = engine.aggregate("nodes by zone", (given.inputs.localities,), _zone_of)
         zones = engine.derive("zones of nodes", nodes, lambda _ctx, zone, _nodes: Locality(*zone))
         self.zones = engine.index("places of callers", zones, lambda _key, _zone: (ONLY,))
 
-    def annotated(self, ctx: Context, own: ServiceInfo) -> str:
-        """Return the traffic distribution in the annotation of a local Service, or else of its Namespace."""
-        namespace = ctx.get(self._namespaces, own.object.namespace)
-        return DISTRIBUTION.read(self._names.protections.metadata_of(ctx, own), namespace)
-
-    def _default(self, ctx: Context, own: ServiceInfo) -> str:
-        """Return PreferNetwork for a takeover by solo.io labels alone, as in mode standalone (D26)."""
-        scoped = ctx.get(self._names.scoped, str(own.object))
-        return "PreferNetwork" if scoped and scoped.reach.takeover and not scoped.is_selected else ""
-
-    def locator(self, ctx: Context, name: GlobalName) -> Callable[[Backend, Import], Backend]:
+    def locator(self, ctx: Context, name: GlobalName) -> Locator:
         """Return a function that adds to a peer's backend how far it is by a hostname's distribution."""
-        scopes, preference = _scopes(self._mixed.distribution(ctx, name)), self._compared(ctx, name)
+        scopes = scopes_of(self._names.distribution(ctx, name))
+        preference = Preference(scopes=scopes, zones=ctx.find(self.zones, ONLY))
+        return locator_of(
+            scopes, preference, nearest_only=False
+        )  # each ztunnel compares the localities itself
 
-        def locate(backend: Backend, to: Import) -> Backend:
-            is_far, steps = Scope.NETWORK in scopes and not to.is_direct, _distance(to, preference)
-            # Without an istiod, each ztunnel compares the localities itself.
-            return _located(backend, steps * self._has_mirrors, (is_far, steps))
 
-        return locate if scopes or preference.scopes else lambda backend, _to: backend
+def locator_of(scopes: tuple[Scope, ...], preference: Preference, *, nearest_only: bool) -> Locator:
+    def locate(backend: Backend, to: Import) -> Backend:
+        is_far, steps = Scope.NETWORK in scopes and not to.is_direct, _distance(to, preference)
+        return _located(backend, steps * nearest_only, (is_far, steps))
 
-    def _compared(self, ctx: Context, name: GlobalName) -> Preference:
-        """Return what a hostname's distribution compares among the peers, unless steering replaces it."""
-        if not self._has_mirrors:
-            scopes = _scopes(self._mixed.distribution(ctx, name))
-            return Preference(scopes=scopes, zones=ctx.find(self.zones, ONLY))
-        info = ctx.get(self._hostnames, name.key)
-        return self.of(ctx, name, info if info and info.source == SERVICE else None, None, is_mixed=False)
-
-    def of(
-        self,
-        ctx: Context,
-        name: GlobalName,
-        own: ServiceInfo | None,
-        plan: SteeringPlan | None,
-        *,
-        is_mixed: bool,
-    ) -> Preference:
-        """Return a hostname's traffic distribution, split into what proxies apply and what peerd applies.
-
-        *own* is the local Service, if *name* is its ordinary name. A steering *plan* replaces peerd's part.
-        """
-        if own is None:
-            own, scopes = self._names.own_service(ctx, name), _scopes(self._mixed.distribution(ctx, name))
-            # Its ServiceEntry has PreferClose or Any. With a peer on our network, ztunnels take no detour.
-            prefers_network = not (is_mixed or (own and waypoints_of(own)))
-            levels = 3 if scopes and not (plan and plan.weighted) else int(prefers_network)
-            scopes = scopes if Scope.REGION in scopes else ()
-        elif (known := own.service.load_balancing or LoadBalancing()).mode is Mode.UNSPECIFIED:
-            levels, scopes = 0, _scopes(self.annotated(ctx, own) or self._default(ctx, own))
-        elif known.mode is Mode.FAILOVER:
-            levels, scopes = 3, known.routing_preference
-        else:
-            return Preference(stays_on_node=True)
-        # The nearest waypoint may lack some of the services that ours has.
-        if plan or (own and any(port.service_port == HBONE_PORT for port in own.service.ports)):
-            scopes = ()
-        services = self._exports.services_of_waypoints(ctx, own) if own and levels else ()
-        localities = tuple(pods.locality for key in services for pods in self._exports.endpoints(ctx, key))
-        return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), localities))
+    return locate if scopes or preference.scopes else lambda backend, _to: backend
 
 
 def closeness(
@@ -226,7 +172,7 @@ def _zone_of(_node: str, locality: Locality) -> list[tuple[tuple[str, str], int]
     return [((locality.region, locality.zone), 1)] if locality.region else []
 
 
-def _scopes(distribution: str) -> tuple[Scope, ...]:
+def scopes_of(distribution: str) -> tuple[Scope, ...]:
     """Return what a traffic distribution compares, in order: for example network, region and zone."""
     return (global_load_balancing(distribution) or LoadBalancing()).routing_preference
 

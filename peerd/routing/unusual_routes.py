@@ -7,9 +7,9 @@ from collections.abc import Iterable
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.model.routing import OWN_CLUSTER, USUAL, CallShare, ClusterRoute, Reason
+from peerd.model.routing import CallShare, ClusterRoute, Reason
 from peerd.routing.backends import is_stand_in
-from peerd.routing.decision import Decision, Routing
+from peerd.routing.decision import Routing
 
 RoutesByName = Collection[str, tuple[ClusterRoute, ...]]
 _Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and the link
@@ -41,27 +41,6 @@ def routes_by_name(engine: Engine, routing: Routing) -> Collection[tuple[str, st
     )
 
 
-def unusual_routes(
-    engine: Engine, routing: Routing, overruled: RoutesByName
-) -> Collection[tuple[str, str], ClusterRoute]:
-    """Return the collection of all routes that need an explanation, without an istiod."""
-    return engine.union(
-        "unusual routes",
-        engine.derive_many("overruled routes by link", overruled, by_link),
-        routes_by_name(engine, routing),
-        engine.derive_many("our routes for steered names", routing.decisions, _own_route),
-    )
-
-
 def by_link(_ctx: Context, key: str, routes: Iterable[ClusterRoute]) -> _Routes:
     """Return the routes of one hostname, each under the hostname and its link."""
     return {(key, to.peer): to for to in routes}
-
-
-def _own_route(_ctx: Context, key: str, decision: Decision) -> _Routes:
-    route = decision.routes.get(OWN_CLUSTER, USUAL)
-    return (
-        {}
-        if route == USUAL
-        else {(key, OWN_CLUSTER): ClusterRoute(decision.backends[0].cluster, OWN_CLUSTER, route)}
-    )

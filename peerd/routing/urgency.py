@@ -16,10 +16,9 @@ For example, west and north each have two Pods of a service, and this cluster ha
 | the same, and north had already lost its calls        | after a while       |
 """
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import NamedTuple
 
-from peerd.addon.routing.assignment import LoadAssignment
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.waiting_imports import Futile, ImportKey, WaitingImports
@@ -58,6 +57,13 @@ class _Peer(NamedTuple):
 _Peers = Mapping[str, _Peer]  # by link
 
 
+class Encoding(NamedTuple):
+    """What makes the changes of a name more urgent."""
+
+    has_place_rules: bool = False
+    has_entries: bool = False
+
+
 class _Ours(NamedTuple):
     """What this cluster has for a name."""
 
@@ -68,17 +74,17 @@ class _Ours(NamedTuple):
 
 
 class Urgencies:
-    """The judge of `WaitingImports`. *assignments* is empty in mode standalone."""
+    """The judge of `WaitingImports`. *encoding* tells how a hostname reaches the proxies."""
 
     def __init__(
         self,
         names: GlobalServices,
         tables: RoutingTables,
-        assignments: Mapping[str, LoadAssignment],
-        slow_gateways: SlowGateways,
+        encoding: Callable[[str], Encoding],
+        slow: SlowGateways,
     ) -> None:
         self._names, self._tables, self._routing = names, tables, tables.routing
-        self._assignments, self._slow_gateways = assignments, slow_gateways
+        self._encoding, self._slow_gateways = encoding, slow
         self._ctx: Context = Glance(names.imports)
 
     def start(self, waiting: WaitingImports) -> None:
@@ -117,17 +123,17 @@ class Urgencies:
             return None  # ranks alone do not tell who serves each port
         imports = self._names.imports_of(ctx, key)
         old, new = self._peers(imports, key), self._peers([accepted.newest(to) for to in imports], key)
-        name = assignment.name if (assignment := self._assignments.get(key)) else None
+        encoding = self._encoding(key)
         ours = _Ours(
             routing.local_pods(ctx, service, key),
             routing.min_ready(ctx, key),
             self._tables.exports.table.values.get(service),
-            name is not None and any(rule.areas for rule in name.traffic_rules or name.attached_rules),
+            encoding.has_place_rules,
         )
         slow, was_called, called = self._slow_gateways(), _called(old, ours), _called(new, ours)
         is_futile = was_called < called and _fault(old, ours) < _FAILING <= _fault(new, ours)
         has_failure = not is_futile and any(_is_worse(to, old.get(link, to)) for link, to in new.items())
-        if has_failure and name and name.has_entries:
+        if has_failure and encoding.has_entries:
             return None  # WorkloadEntries must follow a failure at once
         for links in self._callable(service, key, {**old, **new}):
             before, after = ({link: to for link, to in each.items() if link in links} for each in (old, new))

@@ -5,6 +5,8 @@ waypoint for it. ztunnel calls a waypoint on another network through that networ
 a waypoint at every moment, so no call reaches a Pod directly (decision D60).
 """
 
+from collections.abc import Callable
+
 import msgspec
 
 from peerd.derive.combined.given_names import GivenNames
@@ -22,9 +24,9 @@ _PORTS = (Port(HBONE_PORT, HBONE_PORT),)
 class StandIns:
     """Keeps the `routes` of hostnames that skip the local waypoint, and the `services` that replace theirs.
 
-    *for_machines* has other versions of some global Services (outside.py). In mode addon there are no
-    stand-in Services, because istiod serves the hostnames. *calling_back* has the links whose waypoint calls
-    the local Pods.
+    *for_machines* has other versions of some global Services (outside.py). Where istiod serves the hostnames,
+    no peer has a backend for a stand-in. Then *waypoint_routes* gives the peers that serve our waypoint's
+    Service, and *calling_back* the links whose waypoint calls the local Pods.
     """
 
     def __init__(
@@ -33,14 +35,13 @@ class StandIns:
         given: GivenNames,
         routing: Routing,
         for_machines: Collection[str, Service],
-        calling_back: Collection[str, frozenset[str]] | None,
+        *,
+        waypoint_routes: Callable[[Context, str, str], dict[str, CallShare]] = lambda *_: {},
+        calling_back: Collection[str, frozenset[str]] | None = None,
     ) -> None:
-        self._cluster = given.settings.cluster_id
-        self._calling_back = calling_back
-        self._global_services = given.global_services
-        self._routing = routing
-        self._for_machines = for_machines
-        self._is_addon = given.settings.mode.has_istiod
+        self._cluster, self._global_services = given.settings.cluster_id, given.global_services
+        self._routing, self._for_machines = routing, for_machines
+        self._waypoint_routes, self._calling_back = waypoint_routes, calling_back
         with_waypoint = engine.filter(
             "services with a waypoint",
             (given.global_services.local_wire, given.global_services.wire),
@@ -65,7 +66,7 @@ class StandIns:
     def _services(self, ctx: Context, key: str, service: Service) -> dict[str, Service]:
         """Return a stand-in Service for the peers' waypoints, and the hostname's Service, which uses it."""
         stand_in = stand_in_key(key)
-        if self._is_addon or not self._routing.backends.has(ctx, stand_in):
+        if not self._routing.backends.has(ctx, stand_in):
             return {}
         host = stand_in.partition("/")[2]
         waypoint = GatewayAddress(NamespacedHostname(service.namespace, host), HBONE_PORT)
@@ -89,7 +90,7 @@ class StandIns:
         All its calls need a waypoint, so only the peers that have one can get them.
         """
         service, stand_in = f"{down.namespace}/{down.name}", self.of(ctx, key)
-        of_waypoint = self._routing.waypoint_routes(ctx, service, key)
+        of_waypoint = self._waypoint_routes(ctx, service, key)
         calling_back = (self._calling_back and ctx.get(self._calling_back, service)) or ()
         routes = []
         for imported in self._global_services.imports_of(ctx, key):

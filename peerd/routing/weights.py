@@ -29,10 +29,9 @@ from peerd.model.address import (
     WorkloadStatus,
 )
 from peerd.model.federation import count_healthy
-from peerd.model.mesh import Settings
 from peerd.model.routing import WHOLE, CallShare
 from peerd.model.steering import copy_uid
-from peerd.routing.decision import Decision, Routing
+from peerd.routing.decision import Decision
 from peerd.routing.shares import Backend, Shares
 
 # The weight of all peers of a steered name in an Envoy. istiod multiplies it, and Envoy allows 32 bits.
@@ -58,20 +57,14 @@ class Weights:
     def __init__(
         self,
         engine: Engine,
-        settings: Settings,
-        routing: Routing,
-        *,
+        cluster: str,
+        decided: Collection[str, Decision],
         services: Collection[str, Service],
         workloads: Sequence[Collection[str, Workload]],
     ) -> None:
-        self._cluster, has_istiod = settings.cluster_id, settings.mode.has_istiod
-        self.usual = services
-        self.plans = engine.filter("weighted plans", (routing.plans,), lambda plan: plan.weighted)
-        # With an istiod, only reports read the endpoints, and only those of weighted plans.
-        decided = engine.filter(
-            "decisions that may need copies",
-            (routing.decisions,),
-            lambda to: not has_istiod or to.is_weighted,
+        self._cluster, self.usual = cluster, services
+        self.plans = engine.derive(
+            "weighted plans", decided, lambda _c, _k, to: to.plan if to.is_weighted else None
         )
         self._wanted = engine.derive("weights of copies", decided, _weights_of_copies)
         self._endpoints = engine.index_parts(

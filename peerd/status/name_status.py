@@ -48,7 +48,7 @@ class NameStatus:
         self._backends = backends
         self._audiences = tables.exports.audiences
         self._rollouts = given.global_services.rollouts
-        self._grants = tables.past.grants if self._mode.has_istiod else None
+        self._grants = tables.grants
         self._unusual = routes
         self._obstacles = obstacles.table
         joined: tuple[Collection[str, Any], ...] = (

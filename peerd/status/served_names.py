@@ -8,16 +8,14 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from peerd.addon.routing.assignment import LoadAssignment
-from peerd.addon.routing.real_shares import weights_for_caller
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
 from peerd.model.address import Locality, Service
 from peerd.model.call_status import WORKS, CallState, CallStatus
-from peerd.model.federation import FederatedName, FederatedService, ServedName, ServingCluster, count_healthy
-from peerd.model.gateway_config import PAST_WAYPOINT
+from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
+from peerd.model.gateway_config import PAST_WAYPOINT, GatewayCluster
 from peerd.model.routing import USUAL, WHOLE, CallShare, ClusterRoute, Reason
 from peerd.routing.backends import fault_of
 from peerd.routing.shares import Backend, shares
@@ -25,6 +23,7 @@ from peerd.routing.tables import RoutingTables
 from peerd.routing.unusual_routes import RoutesByName
 from peerd.status.call_status import status_of
 from peerd.status.differences import Differences
+from peerd.status.name_status import NameStatus
 
 _OF_STEERING = frozenset({Reason.STANDBY, Reason.NO_WEIGHT, Reason.FEW_READY})
 _OF_HEALTHY_PEERS = _OF_STEERING | {Reason.SERVING, Reason.DRAINED, Reason.FARTHER}
@@ -34,7 +33,7 @@ class ServedNames:
     """Reads the derived tables. Any thread may use this class, not only the thread that derives the tables.
 
     While a batch is being derived, an answer may show only some changes of that batch. `healthy` is None if
-    the number of healthy endpoints is not derived yet. *earlier* has the routes before nearest_clusters.py.
+    the number of healthy endpoints is not derived yet.
     """
 
     def __init__(
@@ -43,16 +42,14 @@ class ServedNames:
         tables: RoutingTables,
         differences: Differences,
         routes: RoutesByName,
-        assignments: Mapping[str, LoadAssignment],
-        *,
-        status: Mapping[str, FederatedName],
-        subsets: Mapping[str, dict[str, tuple[str, ...]]],
-        earlier: Mapping[str, tuple[ClusterRoute, ...]],
+        status: NameStatus,
     ) -> None:
-        self._status, self._earlier = status, earlier
+        self._status = status.table.values
+        self.earlier: Mapping[str, tuple[ClusterRoute, ...]] = {}  # the routes before the last rule
+        self._subsets: Mapping[str, dict[str, tuple[str, ...]]] = {}
+        self._passages: Mapping[str, GatewayCluster] = {}
         self._scoped = given.global_services.scoped.values
         self._decisions = tables.routing.decisions.values
-        self._subsets = subsets
         self._mesh = given.mesh.facts.values
         self._gateways = given.info.gateways.values
         self.differences = differences
@@ -64,8 +61,6 @@ class ServedNames:
         self._exports = tables.exports.table.values
         self._hostnames = given.hostnames.table.values
         self._unusual = routes.values
-        self._assignments = assignments
-        self._passages = tables.past.clusters.values if given.settings.mode.has_istiod else {}
         self._plans = tables.routing.plans.values
         self.statuses: Mapping[str, CallStatus] | None = None
         """Set by a running peerd, which remembers where calls went before (peerd/status/call_watch.py)."""
@@ -108,13 +103,9 @@ class ServedNames:
         service = f"{name.namespace}/{name.name}"
         return (link, service) in self._imports if link else self.is_exported(service)
 
-    def weights(self, key: str, caller: Locality | None) -> dict[str, int]:
-        """Return the weight of each cluster for a caller of a name; empty in mode standalone."""
-        if (assignment := self._assignments.get(key)) is None:
-            return {}
-        if caller is None or assignment.name.has_waypoint:
-            caller = assignment.name.preference.callers[0]
-        return weights_for_caller(assignment.name, assignment.peers, caller)
+    def weights(self, _key: str, _caller: Locality | None) -> dict[str, int]:
+        """Return the weight that istiod gives each cluster for a caller of a name."""
+        return {}
 
     def granted_clusters(self, service: Service) -> tuple[tuple[str, tuple[str, ...]], ...]:
         """Return the service's host with the clusters whose waypoints go past ours, if peers have any."""
@@ -139,10 +130,9 @@ class ServedNames:
             export.protection.closed_ports if export.open_hosts() else tuple(p.number for p in export.ports)
         )
 
-    def hop_obstacle(self, key: str) -> str:
+    def hop_obstacle(self, _key: str) -> str:
         """Return why Envoys bypass the hop for a hostname, or "" if they do not."""
-        assignment = self._assignments.get(key)
-        return "" if assignment is None else assignment.hop_bypass_reason
+        return ""
 
     def own_gateways(self) -> tuple[str, ...]:
         """Return the keys of this cluster's east-west Gateways."""
@@ -162,7 +152,7 @@ class ServedNames:
         routes |= self._waiting_routes(definitions, routes)
         clusters = (*self._own(key, name), *sorted(self._peer(to) for to in definitions if to.peer))
         export = self._exports.get(f"{name.namespace}/{name.name}")
-        fractions = assignment.fractions if (assignment := self._assignments.get(key)) else {}
+        fractions = self._fractions(key) or {}
         stages = self._stages(key)
         steered = {} if plan is None else plan.routes
         compared = self.differences.of(key)
@@ -212,8 +202,8 @@ class ServedNames:
 
     def parts(self, key: str, clusters: Sequence[ServingCluster]) -> dict[str, float]:
         """Return the part of a name's calls, from 0 to 1, that each of its called *clusters* gets."""
-        if assignment := self._assignments.get(key):
-            return assignment.fractions
+        if (fractions := self._fractions(key)) is not None:
+            return fractions
         called = {to.gateway: to for to in clusters if to.share and to.reason is not Reason.FARTHER}
         if decision := self._decisions.get(key):
             parts = decision.by_port[0].shares.parts
@@ -247,9 +237,11 @@ class ServedNames:
 
     def _stages(self, key: str) -> dict[str, tuple[CallShare, ...]]:
         """Return by link the routes that a name's clusters had before the last rule, in their order."""
-        if assignment := self._assignments.get(key):
-            return {peer.link: (peer.facts.route, peer.route) for peer in assignment.peers}
-        return {to.peer: (to.route,) for to in self._earlier.get(key, ())}
+        return {to.peer: (to.route,) for to in self.earlier.get(key, ())}
+
+    def _fractions(self, _key: str) -> dict[str, float] | None:
+        """Return each cluster's part of a name's calls, if an encoder has changed the result of `shares`."""
+        return None
 
     def _own(self, key: str, name: GlobalName) -> Iterator[ServingCluster]:
         """Yield this cluster if it exports the name, or if a local Service has this name (a takeover)."""

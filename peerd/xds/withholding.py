@@ -4,10 +4,10 @@ from collections.abc import Callable, Collection, Iterable
 
 import structlog
 
+from peerd.derive.combined.given_names import GivenNames
 from peerd.model.keys import ALLOW_TAKEOVER
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS
-from peerd.world import World
 
 log = structlog.get_logger("peerd.withholding")
 
@@ -29,7 +29,7 @@ class Withholding:
         unsynced: returns the Gateways of peers that have neither synced nor expired.
         unknown: returns the unsynced Gateways without stored imports.
         present: says whether the store has a resource with a given name.
-        world: the state of derivation, with the objects of this cluster.
+        given: the state of derivation, with the objects of this cluster.
     """
 
     def __init__(
@@ -41,7 +41,7 @@ class Withholding:
         unsynced: Callable[[], Collection[ObjectKey]],
         unknown: Callable[[], Collection[ObjectKey]],
         present: Callable[[str], bool],
-        world: World,
+        given: GivenNames,
     ) -> None:
         self._own = f"{cluster}/"
         self._local = f".svc.{domain}"
@@ -49,7 +49,7 @@ class Withholding:
         self._unsynced = unsynced
         self._unknown = unknown
         self._present = present
-        self._world = world
+        self._given = given
 
     def active(self) -> bool:
         return bool(self._unsynced())
@@ -68,7 +68,7 @@ class Withholding:
 
     def definition(self, _type_url: str, name: str) -> object:
         """Return the definition of a service, based only on this cluster's objects and not on peers."""
-        services = self._world.global_services
+        services = self._given.global_services
         known = services.names.values.get(name)  # a narrow name is more than the first part of its host
         return services.scoped.values.get(_key(name) if known is None else f"{known.namespace}/{known.name}")
 
@@ -91,12 +91,12 @@ class Withholding:
 
     def _shared(self, name: str) -> bool:
         """Return whether a peer without stored imports may also serve an ordinary name (decision D23)."""
-        if name not in self._world.hostnames.table.values:
+        if name not in self._given.hostnames.table.values:
             return True  # no local object has this name, so the name must come from a takeover
-        scoped = self._world.global_services.scoped.values.get(_key(name))
+        scoped = self._given.global_services.scoped.values.get(_key(name))
         if scoped is not None and (scoped.reach.takeover or scoped.reach.opted_out):
             return scoped.reach.takeover
-        gateways = self._world.gateways.remote.values
+        gateways = self._given.gateways.remote.values
         return any(
             gateway is not None and ALLOW_TAKEOVER.read(gateway.metadata)
             for gateway in (gateways.get(str(key)) for key in self._unknown())

@@ -21,7 +21,7 @@ from peerd.model.resource import (
     STATE_OF_THE_WORLD_METHOD,
     ResourceChange,
 )
-from peerd.world import World
+from peerd.modes import new_world
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.protobuf import map_entry
@@ -61,7 +61,7 @@ def server_messages(name, stream):
 
 def world():
     """Return the cases `networks` and `authorization-basic` together, derived and encoded by peerd."""
-    derived = World(Settings())
+    derived = new_world(Settings())
     derived.apply([*input_of("networks"), *input_of("authorization-basic")])
     assert derived.work()
     commit = derived.commit()

@@ -17,7 +17,7 @@ from peerd.model.federation import FederationScope, Freshness, PeerView, Trust
 from peerd.model.identity import CallerKind
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.model.routing import Health, Probed, ProbedAddress
-from peerd.world import World
+from peerd.modes import new_world
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from tests.simulation.replica import gateway_key
@@ -91,7 +91,7 @@ class _Derived:
 
     def _derive(self, changes):
         """Derive everything in one batch, whereas peerd gets many small batches."""
-        world, self._seen = World(derivation_settings(self.cluster.replicas[0].config())), Seen()
+        world, self._seen = new_world(derivation_settings(self.cluster.replicas[0].config())), Seen()
         world.apply(changes)
         self._seen.take(finish(world))
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from peerd.addon.local_weights.entries import Demand, LocalPod, Selector, entry_key, entry_labels
 from peerd.addon.local_weights.pod_weight import WeightedPeer, may_need_weight, pod_weight
 from peerd.addon.routing.assignment import NameFacts
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.imports.imported_services import Import
@@ -22,7 +23,6 @@ from peerd.derive.workloads.endpoints import by_service, ports_in
 from peerd.model.address import Mode, WorkloadStatus
 from peerd.model.federation import count_healthy
 from peerd.routing.steering_policies import SteeringPolicy
-from peerd.routing.tables import RoutingTables
 
 _MOST_VERSIONS = 3
 _SAMPLE = 8  # Pods. If all entries counted, each written one would derive the demand again
@@ -38,7 +38,7 @@ class Demands:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        tables: RoutingTables,
+        tables: IstiodTables,
         facts: Collection[str, NameFacts],
         *,
         called_by_envoys: Collection[str, bool],

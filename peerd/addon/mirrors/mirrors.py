@@ -15,6 +15,7 @@ from peerd.addon.mirrors.placeholder_pods import PlaceholderPods
 from peerd.addon.mirrors.same_network_pods import SameNetworkPods, port_name
 from peerd.addon.mirrors.spreading import Spreading
 from peerd.addon.routing.assignment import LoadAssignment, MirroredAssignment, mirrored_assignments_of
+from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.subsets.records import PeerMembers
 from peerd.derive import labels
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -36,7 +37,6 @@ from peerd.model.mirror import (
     MirrorUse,
     node_name,
 )
-from peerd.routing.tables import RoutingTables
 
 _Objects = dict[MirrorKey, Mirrored]
 
@@ -59,7 +59,7 @@ class MirrorContents:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        tables: RoutingTables,
+        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
         spreading: Spreading,
         *,

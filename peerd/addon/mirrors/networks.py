@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from peerd.addon.mirrors.bridge_ports import needed_bridge_ports
 from peerd.addon.mirrors.node_ports import NodePortServices
 from peerd.addon.routing.assignment import LoadAssignment, PeerAssignment
+from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.subsets.records import PeerMembers, SubsetAddress
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.draining import remaining_share
@@ -37,7 +38,6 @@ from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.hop import HopProblem
 from peerd.model.record import Record
 from peerd.model.routing import Health
-from peerd.routing.tables import RoutingTables
 
 _MAY_BE_NEEDED = Health.RECOVERING, Health.FLAPPING, Health.LOSSY
 
@@ -149,7 +149,7 @@ class MirrorNetworks:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        tables: RoutingTables,
+        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
         spread: Collection[SpreadNetwork, SpreadNetwork],
         *,

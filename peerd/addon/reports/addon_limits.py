@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from peerd.addon.mirrors.node_ports import NodePortServices
 from peerd.addon.routing.assignment import LoadAssignment
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import healthiest
@@ -33,7 +34,6 @@ from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.names import NameProblem
 from peerd.model.routing import Health
 from peerd.model.versions import dotted
-from peerd.routing.tables import RoutingTables
 from peerd.routing.traffic_distribution import clusters_in_zone_conflict
 
 
@@ -44,7 +44,7 @@ class AddonLimits:
         self,
         engine: Engine,
         given: GivenNames,
-        tables: RoutingTables,
+        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
     ) -> None:
         self._names = given.global_services

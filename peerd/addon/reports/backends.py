@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from peerd.addon.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
+from peerd.addon.routing.decision import IstiodRouting
 from peerd.addon.waypoints.canaries import is_canary
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routed_names import RoutedName
@@ -19,7 +20,6 @@ from peerd.model.printable import some
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record
 from peerd.model.routing import CallShare, Effect, Reason
-from peerd.routing.decision import Routing
 from peerd.routing.traffic_distribution import localities_of
 
 _HERE = "this cluster"
@@ -43,7 +43,7 @@ class Backends:
         self,
         engine: Engine,
         given: GivenNames,
-        routing: Routing,
+        routing: IstiodRouting,
         assignments: Collection[str, LoadAssignment],
         subsets: Collection[str, SubsetStatus],
     ) -> None:

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from peerd.addon.routing.backends import takes_tunnel
+from peerd.addon.routing.decision import IstiodRouting
 from peerd.derive.attachments.ingresses import GatewayPods, Ingresses
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.given_names import GivenNames
@@ -18,14 +20,14 @@ from peerd.model.generated import istiod_versions
 from peerd.model.ingress import calls_other_networks, needs_label
 from peerd.model.istio_faults import INGRESS_TAKES_BRIDGE
 from peerd.model.problems.ingress import IngressProblem
-from peerd.routing.dangers import takes_tunnel
-from peerd.routing.decision import Routing
 
 
 class IngressLimits:
     """The gateway's owner is warned at once, and the owner of a Service while no verdict keeps it at home."""
 
-    def __init__(self, engine: Engine, given: GivenNames, ingresses: Ingresses, routing: Routing) -> None:
+    def __init__(
+        self, engine: Engine, given: GivenNames, ingresses: Ingresses, routing: IstiodRouting
+    ) -> None:
         self._routing = routing
         self._names = given.global_services
         self._flags = given.inputs.istiod
@@ -77,7 +79,7 @@ class IngressLimits:
     def _called(self, ctx: Context, info: ServiceInfo, host: str) -> list[Import]:
         """With `ingress-use-waypoint`, a gateway calls our waypoint, and the peers that stand in for it."""
         guarded = info.service.has_waypoint
-        if guarded and info.service.ingress_use_waypoint and self._routing.waypoints:
+        if guarded and info.service.ingress_use_waypoint:
             return self._routing.waypoints.stand_ins(ctx, info)
         imports = self._names.offers_of(ctx, f"{info.object.namespace}/{host}")
         return [to for to in imports if to.admits_envoys(behind_our_waypoint=guarded)]

@@ -8,6 +8,7 @@ from collections import defaultdict
 from msgspec.structs import replace
 
 from peerd.addon.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.traffic_policies import locality_rule
 from peerd.derive.combined.given_names import GivenNames
@@ -18,7 +19,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
 from peerd.model.problems.addon import AddonProblem
 from peerd.routing.steering_policies import SteeringPolicy
-from peerd.routing.tables import RoutingTables
 from peerd.routing.traffic_distribution import localities_of
 
 
@@ -29,7 +29,7 @@ class StandbyLoad:
         self,
         engine: Engine,
         given: GivenNames,
-        tables: RoutingTables,
+        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
     ) -> None:
         self._given, self._waypoints, self._steering = given, tables.routing.waypoints, tables.steering.table
@@ -63,7 +63,7 @@ class StandbyLoad:
     def _cause(self, ctx: Context, info: ServiceInfo, name: NameFacts, peer: PeerAssignment) -> str:
         """Return why callers leave the peer out while there is a ready local Pod, or "" if they call it."""
         imported, host = peer.facts.imported, info.service.hostname
-        if self._waypoints and (cause := self._waypoints.standby_cause(ctx, info, imported, host)):
+        if cause := self._waypoints.standby_cause(ctx, info, imported, host):
             return cause
         if dangers := peer.route.keeping_out:
             return dangers[0].cause

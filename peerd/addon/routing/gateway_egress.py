@@ -13,6 +13,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from peerd.addon.routing.egress_reach import EgressReach, Reach, combined
+from peerd.addon.routing.mixed_names import MixingObstacle, MixingRequest
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -29,8 +31,6 @@ from peerd.model.kube.meta import LabelSelector
 from peerd.model.kube.networking import NetworkPolicy
 from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.record import Record
-from peerd.routing.mixed_names import MixingObstacle, MixingRequest
-from peerd.routing.tables import RoutingTables
 
 OWN_CA = "give each cluster a CA of its own, and pin all links"
 
@@ -54,7 +54,7 @@ class _Caller(Record, frozen=True):
 class GatewayEgress:
     """`table` has the gateway's rules under `ONLY`, while it has anybody to refuse."""
 
-    def __init__(self, engine: Engine, given: GivenWorkloads, tables: RoutingTables) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads, tables: IstiodTables) -> None:
         self._ends, self._audiences = tables.ends, tables.exports.audiences
         self._namespaces, self._protections = given.inputs.namespaces, given.global_services.protections
         self._services = engine.derive("names through our gateway", tables.mixed.table, _if_through_gateway)

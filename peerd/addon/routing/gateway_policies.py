@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
+from peerd.addon.routing.mixed_names import MixingObstacle
 from peerd.derive.incremental.engine import Context
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -15,7 +16,6 @@ from peerd.derive.network.ends import Ends
 from peerd.derive.network.rules import Direction, admits_all_pods, selects
 from peerd.derive.problems import some_of
 from peerd.model.kube.networking import NetworkPolicy
-from peerd.routing.mixed_names import MixingObstacle
 
 
 def network_obstacles(ctx: Context, ends: Ends, info: ServiceInfo) -> Iterator[MixingObstacle]:

@@ -8,6 +8,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from peerd.addon.routing.assignment import LoadAssignment, NameFacts
+from peerd.addon.routing.decision import FINER
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -15,9 +17,7 @@ from peerd.derive.names.global_names import GlobalName
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.hop import HopChoice, HopRoute
 from peerd.model.routing import OWN_CLUSTER, WHOLE, CallShare, Reason
-from peerd.routing.decision import FINER
 from peerd.routing.hop_attempts import hop_candidates, weighted_choices
-from peerd.routing.tables import RoutingTables
 from peerd.routing.weights import weight_of
 
 
@@ -28,7 +28,7 @@ class IstiodHopRoutes:
         self,
         engine: Engine,
         given: GivenNames,
-        tables: RoutingTables,
+        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
     ) -> None:
         self._names = given.global_services

@@ -22,6 +22,7 @@ from peerd.addon.routing.hop_assignment import hop_facts
 from peerd.addon.routing.local_gateway import LocalGateway
 from peerd.addon.routing.mirror_sync import MirrorSync
 from peerd.addon.routing.rules import assign_load, assign_locally
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.attachments.envoy_calls import EnvoyCalls
 from peerd.derive.attachments.envoy_requests import NO_REQUESTS
 from peerd.derive.attachments.routes import Area, distributed_to
@@ -39,7 +40,6 @@ from peerd.model.bridge import Way
 from peerd.model.mirror import LOCAL
 from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, Health, Reason
-from peerd.routing.tables import RoutingTables
 from peerd.routing.traffic_distribution import is_usable
 from peerd.routing.unusual_routes import routes_by_name
 
@@ -54,7 +54,7 @@ class LoadAssignments:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        tables: RoutingTables,
+        tables: IstiodTables,
         targets: Collection[str, MirrorTarget],
         workloads: Sequence[Collection[str, Workload]],
         *,

@@ -13,6 +13,8 @@ from msgspec.structs import replace
 from peerd.addon.routing.assignment import LoadAssignment
 from peerd.addon.routing.gateway_egress import OWN_CA, GatewayEgress
 from peerd.addon.routing.gateway_policies import network_obstacles
+from peerd.addon.routing.mixed_names import MixingObstacle, MixingRequest
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.refusals import policy_names
 from peerd.derive.gateways.gateway_config import is_own
@@ -30,8 +32,6 @@ from peerd.model.federation import NetworkGateway, count_healthy
 from peerd.model.generated import DetourGateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.addon import AddonProblem
-from peerd.routing.mixed_names import MixingObstacle, MixingRequest
-from peerd.routing.tables import RoutingTables
 
 _Path = tuple[NetworkGateway, ...]  # the cluster IP of our gateway, and then its ready Pods
 
@@ -48,7 +48,7 @@ class LocalGateway:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        tables: RoutingTables,
+        tables: IstiodTables,
         detours: Collection[str, DetourGateway],
     ) -> None:
         self._given, self._exports, self._own = given, tables.exports, given.own_gateway

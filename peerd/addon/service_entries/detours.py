@@ -8,6 +8,7 @@ with the clusters' gateways as its endpoints. No proxy runs for it.
 
 from collections.abc import Iterable
 
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -21,7 +22,6 @@ from peerd.model.generated import DetourGateway, GeneratedServiceEntry
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS, Gateway
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.routing import Reason
-from peerd.routing.tables import RoutingTables
 
 _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 
@@ -40,7 +40,7 @@ class GlobalDetours:
         *,
         entries: Collection[str, GeneratedServiceEntry],
         flat: Collection[str, Workload],
-        tables: RoutingTables,
+        tables: IstiodTables,
     ) -> None:
         self._names = given.global_services
         self._mesh = given.mesh

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from peerd.addon.routing.assignment import LoadAssignment
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.problems import keyed
@@ -15,7 +16,6 @@ from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.routing import SteeringProblem
 from peerd.routing.steering_policies import SteeringPolicy
-from peerd.routing.tables import RoutingTables
 from peerd.routing.weights import Weights, split_weight
 
 
@@ -61,7 +61,7 @@ def _changed_weights(
 class SteeringLimits:
     """Reports where istiod's proxies cannot follow the annotations for weights and fail-over."""
 
-    def __init__(self, engine: Engine, given: GivenNames, tables: RoutingTables, weights: Weights) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, tables: IstiodTables, weights: Weights) -> None:
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
         self._weights = weights

@@ -3,13 +3,13 @@
 from collections import defaultdict
 
 from peerd.addon.routing.assignment import LoadAssignment, PeerAssignment
+from peerd.addon.routing.mixed_names import MixingObstacle, MixingRequest
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.problems import keyed, some_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import WEIGHTS
 from peerd.model.problems.addon import AddonProblem
-from peerd.routing.mixed_names import MixingObstacle, MixingRequest
-from peerd.routing.tables import RoutingTables
 
 SAME_NETWORK = MixingObstacle("istiod lets ztunnels call either our Pods or those of peers on our network")
 _NEEDS_WEIGHTS = f"annotate the Service with each cluster's share in {WEIGHTS.name}; or "
@@ -21,7 +21,7 @@ class MixingProblems:
     def __init__(
         self,
         engine: Engine,
-        tables: RoutingTables,
+        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
         at_gateway: Collection[str, MixingObstacle],
     ) -> None:
@@ -64,7 +64,7 @@ class MixingProblems:
     ) -> MixingObstacle | None:
         """Return why one peer gets no calls by the mixed name *host*, whatever its health, or None."""
         info = request.service
-        if self._waypoints and (cause := self._waypoints.standby_cause(ctx, info, peer.facts.imported, host)):
+        if cause := self._waypoints.standby_cause(ctx, info, peer.facts.imported, host):
             return MixingObstacle(cause, "see docs/reference/waypoints.md#when-requests-spread")
         is_left_out = peer.is_direct and request.moves_ztunnels and not info.service.has_waypoint
         if not is_left_out or request.field == WEIGHTS.field:

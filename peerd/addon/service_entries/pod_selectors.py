@@ -42,7 +42,6 @@ class PodSelectors:
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._kinds, self._endpoints = given.kinds, given.endpoints
-        self._is_addon = given.settings.mode.has_istiod
         scoped = (given.global_services.scoped,)
         named = engine.filter("global names with a named target port", scoped, self._may_lack_ports)
         self._named = engine.distinct("their ordinary names", (named,), lambda to: [to.info.key])
@@ -66,7 +65,7 @@ class PodSelectors:
 
     def _may_lack_ports(self, scoped: ScopedService) -> bool:
         info, definition = scoped.info, scoped.definition
-        if not (self._is_addon and definition and scoped.has_global_names) or is_narrow(definition.name):
+        if not (definition and scoped.has_global_names) or is_narrow(definition.name):
             return False
         return info.source == SERVICE and bool(info.selector) and info.has_named_port
 

@@ -7,6 +7,7 @@ its SNI. A waypoint would send plain text, so a hostname with a local waypoint h
 
 from collections.abc import Iterable
 
+from peerd.addon.routing.decision import IstiodRouting
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
@@ -15,7 +16,6 @@ from peerd.derive.problems import keyed
 from peerd.model.address import NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.istiod import IstiodProblem
-from peerd.routing.decision import Routing
 from peerd.routing.remote_endpoints import (
     remote_ports,
     remote_uid,
@@ -33,7 +33,7 @@ class RemoteSidecars:
     """
 
     def __init__(
-        self, engine: Engine, given: GivenNames, routing: Routing, near: Collection[str, Total]
+        self, engine: Engine, given: GivenNames, routing: IstiodRouting, near: Collection[str, Total]
     ) -> None:
         self._near = near
         self._mesh = given.mesh

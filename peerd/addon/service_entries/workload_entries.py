@@ -9,6 +9,7 @@ from itertools import islice
 
 from msgspec.structs import replace
 
+from peerd.addon.routing.decision import IstiodRouting
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
@@ -21,7 +22,6 @@ from peerd.model.bridge import Way
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record, shared
-from peerd.routing.decision import Routing
 
 _MOST_PORTS = 128  # that Istio's CRD allows in a WorkloadEntry
 # Only the service chooses the waypoint (decision D30), so a Namespace's label must not add a waypoint.
@@ -45,7 +45,7 @@ class _ImportFacts(Record, frozen=True):
 class RemoteWorkloadEntries:
     """Turns remote Workloads into WorkloadEntries."""
 
-    def __init__(self, engine: Engine, given: GivenNames, routing: Routing) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, routing: IstiodRouting) -> None:
         self._routing = routing
         # By cluster and the global service's resource name.
         self._origins = engine.index(

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from peerd.addon.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
+from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.subsets.addresses import SubsetAddresses
 from peerd.addon.subsets.callers import SubsetCallers
 from peerd.addon.subsets.egress import SubsetEgress
@@ -27,7 +28,6 @@ from peerd.model.pod_groups import PodGroup, PodGroups, labels_in, may_share, se
 from peerd.model.routing import Reason
 from peerd.routing.backends import by_health
 from peerd.routing.shares import Rank
-from peerd.routing.tables import RoutingTables
 
 # Only its health, a drain or steering keeps calls from a peer with one of these reasons.
 _MAY_BE_CALLED = {
@@ -47,7 +47,7 @@ class SubsetAssignments:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        tables: RoutingTables,
+        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
         same_network_pods: Collection[_Key, Workload],
     ) -> None:

@@ -1,12 +1,12 @@
 """Finds the waypoints and ingress gateways that choose among a hostname's endpoints, if any policy exists."""
 
+from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.network.inbound import waypoint_pods
 from peerd.derive.network.rules import End
-from peerd.routing.tables import RoutingTables
 
 _Use = tuple[TrafficObject, tuple[End, ...]]  # a route, and the Envoys that run it
 
@@ -14,7 +14,7 @@ _Use = tuple[TrafficObject, tuple[End, ...]]  # a route, and the Envoys that run
 class SubsetCallers:
     """A group's endpoint is one of the whole Service too, so routes without a subset count as well."""
 
-    def __init__(self, engine: Engine, given: GivenWorkloads, tables: RoutingTables) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads, tables: IstiodTables) -> None:
         self._tables, self._names = tables, given.global_services
         guarded = engine.filter(
             "local services with a waypoint", (given.hostnames.table,), lambda to: to.service.has_waypoint

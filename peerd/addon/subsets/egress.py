@@ -7,6 +7,7 @@ an Envoy, unlike a ztunnel, runs in the caller's own Pod and could claim any wor
 
 from msgspec.structs import replace
 
+from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.subsets.addresses import SubsetAddresses
 from peerd.derive.attachments.ingresses import runs_envoy
 from peerd.derive.incremental.engine import Context, Engine
@@ -17,7 +18,6 @@ from peerd.limits import SUBSET_REFUSALS, hit
 from peerd.model.hop import HOP_PORT
 from peerd.model.record import Record
 from peerd.model.subset_addresses import Refusals, subset_target
-from peerd.routing.tables import RoutingTables
 
 
 class _Account(Record, frozen=True):
@@ -32,7 +32,7 @@ class _Account(Record, frozen=True):
 class SubsetEgress:
     """`refusals` has the gateway's rules by namespace. They exist before a route needs them."""
 
-    def __init__(self, engine: Engine, tables: RoutingTables, addresses: SubsetAddresses) -> None:
+    def __init__(self, engine: Engine, tables: IstiodTables, addresses: SubsetAddresses) -> None:
         self._ends, self._hop, self._links = tables.ends, tables.hop, addresses.links
         pods = engine.index(
             "equal Pods by account", tables.ends.groups, lambda _key, to: [(to.shape.namespace, to.account)]

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from peerd.addon.routing.assignment import MESH_LOCALITY_RULE, LoadAssignment, PeerAssignment
 from peerd.addon.routing.envoy_choice import Endpoint, Fractions, divide_requests, fixed_shares, mix
 from peerd.addon.routing.real_shares import with_fractions
+from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.subsets.records import Member, PeerMembers, SubsetAssignment
 from peerd.addon.subsets.weights import can_be_heavy, envoy_weight
 from peerd.derive.attachments.protections import ATTACHED_FIELD
@@ -26,7 +27,6 @@ from peerd.model.federation import count_healthy
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.problems.subsets import SubsetProblem
 from peerd.model.routing import Reason
-from peerd.routing.tables import RoutingTables
 from peerd.routing.traffic_distribution import fill_locality, localities_of, main_locality
 
 _TOLERANCE = 0.05  # of a cluster's share
@@ -42,7 +42,7 @@ class EnvoyShares:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        tables: RoutingTables,
+        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
         subsets: Collection[str, SubsetAssignment],
     ) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
 from peerd.addon.routing.assignment import MESH_LOCALITY_RULE, NameFacts, PeerAssignment
+from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.subsets.callers import SubsetCallers
 from peerd.addon.subsets.egress import SubsetEgress
 from peerd.addon.subsets.records import Obstacle, PeerMembers, SubsetAddress, WaypointWay
@@ -17,7 +18,6 @@ from peerd.limits import MIRROR_PODS, NETWORK_POLICY_DROPS
 from peerd.model.bridge import Way
 from peerd.model.gateway_config import SubsetWay
 from peerd.model.keys import CLUSTER, INGRESS_USE_WAYPOINT
-from peerd.routing.tables import RoutingTables
 from peerd.routing.traffic_distribution import localities_of
 
 _OTHER_PROBLEMS = "see the Service's other problems, in both clusters"
@@ -44,7 +44,7 @@ class SubsetObstacles:
         self,
         ctx: Context,
         given: GivenWorkloads,
-        tables: RoutingTables,
+        tables: IstiodTables,
         key: str,
         name: NameFacts,
         *,
@@ -91,7 +91,7 @@ class SubsetObstacles:
                 ends_in_failover=True,
             )
         own = self._own if name.serves_locally else None
-        if own and waypoints and (cause := waypoints.standby_cause(self._ctx, own, imported, self._host)):
+        if own and (cause := waypoints.standby_cause(self._ctx, own, imported, self._host)):
             yield Obstacle(
                 f"it stands by while the Service has a ready Pod here: {cause}",
                 _OTHER_PROBLEMS,

@@ -194,10 +194,6 @@ class GlobalServices:
         self._memberships = engine.derive_many(
             "global names of services", self.scoped, self._membership, joined=(self.narrow.table,)
         )
-        # The key is the host, without the namespace.
-        self.wanted = engine.derive_many(
-            "global hosts that need addresses", self.names, self._wanted, joined=(hostnames.table,)
-        )
         self.takeovers = self._takeovers.to_record(engine, self.names)  # by `<namespace>/<name>`
         conflicting = engine.filter(
             "names with conflicts", (self.names,), lambda name: bool(name.diagnostics)
@@ -353,8 +349,13 @@ class GlobalServices:
         )
         return closed_service(service) if ctx.same(self.closed.names) and name.own else service
 
+    def wanted_hosts(self, engine: Engine) -> Collection[str, str]:
+        """Return the pool of each host that needs an address."""
+        joined = (self._hostnames.table,)
+        return engine.derive_many("global hosts that need addresses", self.names, self._wanted, joined=joined)
+
     def _wanted(self, ctx: Context, _key: str, name: GlobalName) -> dict[str, str]:
-        if self._is_addon or self._is_defined_here(ctx):
+        if self._is_defined_here(ctx):
             return {}
         if self._is_service_entry(ctx, name) and ctx.get(self._allocations, name.host) is None:
             return {}

@@ -4,14 +4,14 @@ If several hostnames of a service lead to the same endpoints, they share one Ser
 may serve an ordinary name, it gets a separate ServiceEntry (D23). A hostname of another segment gets one too.
 """
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import Any
 
 import msgspec
 
-from peerd.addon.service_entries.pod_selectors import PodSelectors
 from peerd.derive import labels
-from peerd.derive.addresses import GLOBAL_POOL, choose_allocation
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.port_order import order_of_peer
@@ -30,32 +30,25 @@ from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
 from peerd.derive.objects.placement import EntryPlacement, EntryPlacements
-from peerd.derive.problems import keyed
 from peerd.model import keys
-from peerd.model.address import ip_text
-from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
 from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION, ENTRY_LABEL, LOCAL_ENTRY_LABEL
-from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.record import Record
-from peerd.routing.mixed_names import MixedNames
-from peerd.routing.steering_plan import SteeringPlan
 
 PORT_PREFIX = "global-service-port-"  # too long for the name of a container's port
-_MOST_PORTS = 256  # that Istio's CRD allows in a ServiceEntry
+MOST_PORTS = 256  # that Istio's CRD allows in a ServiceEntry
 # Istiod has no PreferNetwork and no PreferRegion (decision D26). `Any` overrides the Namespace's annotation.
-_DISTRIBUTIONS = {
+DISTRIBUTIONS = {
     "preferclose": "PreferClose",
     "prefersamezone": "PreferClose",
     "prefersamenode": "PreferSameNode",
     "any": "Any",
 }
-_UNKNOWN_TO_ISTIOD = {"prefernetwork", "preferregion"}
-_HTTP = frozenset({"HTTP", "HTTP2", "GRPC", "GRPC-WEB"})
+HTTP_PROTOCOLS = frozenset({"HTTP", "HTTP2", "GRPC", "GRPC-WEB"})
 # With these protocols, a proxy sees which host a client calls. Istiod's webhook refuses an entry with several
 # hosts if a port has another protocol, or none.
-_PROTOCOLS_WITH_HOST = _HTTP | {"HTTPS", "TLS"}
+_PROTOCOLS_WITH_HOST = HTTP_PROTOCOLS | {"HTTPS", "TLS"}
 _WAYPOINT_LABELS = (
     keys.USE_WAYPOINT,
     keys.USE_WAYPOINT_NAMESPACE,
@@ -73,7 +66,7 @@ class EntrySelector(Record, frozen=True):
     ports: tuple[GeneratedPort, ...]
 
 
-class _EntryHost(Record, frozen=True):
+class EntryHost(Record, frozen=True):
     """One hostname of a global service that needs a ServiceEntry."""
 
     service: str  # `<namespace>/<name>`
@@ -85,7 +78,7 @@ class _EntryHost(Record, frozen=True):
     closed: bool = False
 
 
-class _EntryGroup(Record, frozen=True):
+class EntryGroup(Record, frozen=True):
     """All ServiceEntries of one global service, and the facts for the warnings about them."""
 
     entries: tuple[GeneratedServiceEntry, ...]
@@ -96,7 +89,7 @@ class _EntryGroup(Record, frozen=True):
     has_more_ports: bool = False  # than its entries can hold
 
 
-class GlobalServiceEntries:
+class GlobalServiceEntries(ABC):
     """Generates the ServiceEntries for the hostnames of all global services.
 
     `table` has them by `ServiceEntry/<namespace>/<name>`. `targets` says, by `<namespace>/<host>`, what a
@@ -107,13 +100,10 @@ class GlobalServiceEntries:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        *,
         segments: Segments,
         placement: EntryPlacements,
-        weighted: Collection[str, SteeringPlan],
-        mixed: MixedNames,
+        *joined: Collection[str, Any],
     ) -> None:
-        self._mixed = mixed
         self._settings = given.settings
         self._mesh = given.mesh
         self._segments = segments
@@ -122,10 +112,7 @@ class GlobalServiceEntries:
         self._global_services = given.global_services
         self._hostnames = given.hostnames
         self._kinds = given.kinds.kinds
-        self._keeps_own_ports = given.kinds.keeps_own_ports
-        self.pod_selectors = PodSelectors(engine, given)
         self._placement = placement
-        self._weighted = weighted
         hosts = engine.derive(
             "generated hosts",
             given.global_services.names,
@@ -133,17 +120,15 @@ class GlobalServiceEntries:
             joined=(given.hostnames.table, given.global_services.closed.names),
         )
         by_service = engine.index("generated hosts by service", hosts, lambda _key, host: (host.service,))
-        groups = engine.derive(
-            "generated groups", by_service, self._entries_of_service, joined=(self.pod_selectors.table,)
+        self._groups = groups = engine.derive(
+            "generated groups", by_service, self._entries_of_service, joined=joined
         )
         self.table = engine.derive_many("generated service entries", groups, _keyed_by_object)
         self.targets: Collection[str, EntrySelector] = engine.derive_many(
             "generated targets", groups, lambda _ctx, _service, group: dict(group.targets)
         )
-        if given.settings.mode.has_istiod:
-            self.diagnostics = engine.derive_many("generated diagnostics", groups, self._check_entries)
 
-    def _entry_host(self, ctx: Context, _key: str, name: GlobalName) -> _EntryHost | None:
+    def _entry_host(self, ctx: Context, _key: str, name: GlobalName) -> EntryHost | None:
         """Classify a hostname as its service's main global name, its ordinary name or a further name.
 
         The result also says whether the hostname is closed, which means that it gets no ports because its
@@ -154,20 +139,19 @@ class GlobalServiceEntries:
             return None  # an object of this cluster already defines this host name
         service, prefix = f"{name.namespace}/{name.name}", f"{name.name}.{name.namespace}."
         if name.host == hostname(name.name, name.namespace, self._settings.domain):
-            return _EntryHost(service, LOCAL, name)
+            return EntryHost(service, LOCAL, name)
         role, is_alias = alias_role(name.namespace, name.name, name.host), not name.host.startswith(prefix)
         closed = name.own and ctx.same(self._global_services.closed.names) is not None
         is_main = not is_alias and role == self._segments.of(ctx).domain
-        return _EntryHost(service, "" if is_main else role, name, is_alias, closed)
+        return EntryHost(service, "" if is_main else role, name, is_alias, closed)
 
-    def _entries_of_service(self, ctx: Context, service: str, hosts: tuple[_EntryHost, ...]) -> _EntryGroup:
+    def _entries_of_service(self, ctx: Context, service: str, hosts: tuple[EntryHost, ...]) -> EntryGroup:
         """Build all ServiceEntries for the *hosts* of one service, and the labels for their WorkloadEntries.
 
         Hostnames that lead to the same endpoints as the main global name share its ServiceEntry.
         """
         by_role = {host.role: host for host in hosts}
         main = by_role.get("")
-        is_addon = self._settings.mode.has_istiod
         # These hosts share the ServiceEntry of the global name.
         shared = sorted(
             (
@@ -182,8 +166,7 @@ class GlobalServiceEntries:
         for role in sorted(by_role.keys() - {host.role for host in shared}):
             host = by_role[role]
             local = self._global_services.own_service(ctx, host.name)
-            has_local_endpoints = local is not None and not host.closed
-            has_local_endpoints &= is_addon or host is main
+            has_local_endpoints = local is not None and self._may_select(host)
             placement = self._placement.of(ctx, service, own=has_local_endpoints)
             served = (host, *(shared if host is main else ()))
             entry = self._service_entry(ctx, host, local, placement, served)
@@ -195,40 +178,21 @@ class GlobalServiceEntries:
         placement = self._placement.of(ctx, service, own=info is not None)
         source = "" if info is None or is_narrow(service) else info.source
         by_waypoint = info is not None and info.service.ingress_use_waypoint
-        is_cut = any(len(to.ports) >= _MOST_PORTS for to in entries) and any(
-            len(to.name.ports) > _MOST_PORTS for to in hosts
+        is_cut = any(len(to.ports) >= MOST_PORTS for to in entries) and any(
+            len(to.name.ports) > MOST_PORTS for to in hosts
         )
-        return _EntryGroup(tuple(entries), tuple(targets), placement, source, by_waypoint, is_cut)
+        return EntryGroup(tuple(entries), tuple(targets), placement, source, by_waypoint, is_cut)
 
-    def _can_share_entry(self, ctx: Context, main: _EntryHost, other: _EntryHost) -> bool:
-        """Return whether two hostnames can share a ServiceEntry, which they never do in mode addon.
-
-        They need the same peers, ports and traffic distribution, and must both be open or both be closed.
-        """
-        if self._settings.mode.has_istiod:
-            return False  # each host changes between local Pods and its detour on its own
-        names = main.name, other.name
-        definitions = self._global_services.definitions
-        peers, other_peers = ({each.peer for each in ctx.find(definitions, name.key)} for name in names)
-        distributions = {
-            self._traffic_distribution(ctx, name, self._global_services.own_service(ctx, name))
-            for name in names
-        }
-        return (
-            peers == other_peers
-            and main.closed == other.closed
-            and len(distributions) == 1
-            and main.name.ports == other.name.ports
-            and main.name.common_ports == other.name.common_ports
-        )
+    def _can_share_entry(self, _ctx: Context, _main: EntryHost, _other: EntryHost) -> bool:
+        return False
 
     def _service_entry(
         self,
         ctx: Context,
-        host: _EntryHost,
+        host: EntryHost,
         local: ServiceInfo | None,
         placement: EntryPlacement,
-        served: tuple[_EntryHost, ...],
+        served: tuple[EntryHost, ...],
     ) -> GeneratedServiceEntry:
         """Build one ServiceEntry, named after *host*, that lists the hostnames in *served*.
 
@@ -241,26 +205,13 @@ class GlobalServiceEntries:
         if name.is_alias or is_narrow(name.name):
             private_label = alias_label(name.host)
         waypoint_labels, annotations = self._waypoint_metadata(ctx, local, placement)
-        # A sidecar without DNS capture listens on 0.0.0.0 for each port of an entry. On its own HBONE port,
-        # which a waypoint's Service has, it refuses that update, and a new sidecar never gets ready.
-        offered = [port for port in self._service_ports(ctx, name, local) if port.number != HBONE_PORT]
-        ports = _generated_ports(
-            self._that_fit(ctx, name, offered), local, partial(self._container_port, ctx)
-        )
-        selector, address_bytes = placement.selector, self._address_bytes(ctx, local)
-        if local and selector and (pods := ctx.same(self.pod_selectors.table)):
-            # Peers also call the Pods that the entry leaves out. ztunnel then needs the port's number.
-            selector, target = pods.selector, partial(self._container_port, ctx, local)
-            ports = tuple(msgspec.structs.replace(port, target=target(port.number)) for port in ports)
         return GeneratedServiceEntry(
             namespace=placement.namespace,
             name=object_name,
             service=host.service,
             hosts=tuple(each.name.host for each in served),
-            ports=() if host.closed else ports,
-            selector=selector or ((private_label, label_value(object_name)),),
-            address=_proposed_address(name.host, address_bytes, ports),
-            address_bytes=address_bytes,
+            ports=() if host.closed else self._ports(ctx, name, local),
+            selector=placement.selector or ((private_label, label_value(object_name)),),
             subject_alt_names=name.identities,
             outside=placement.outside,
             labels=waypoint_labels,
@@ -273,68 +224,50 @@ class GlobalServiceEntries:
             ),
         )
 
+    def _ports(self, ctx: Context, name: GlobalName, local: ServiceInfo | None) -> tuple[GeneratedPort, ...]:
+        # A sidecar without DNS capture listens on 0.0.0.0 for each port of an entry. On its own HBONE port,
+        # which a waypoint's Service has, it refuses that update, and a new sidecar never gets ready.
+        offered = [port for port in self._service_ports(ctx, name, local) if port.number != HBONE_PORT]
+        return _generated_ports(self._that_fit(ctx, name, offered), local, partial(self._container_port, ctx))
+
+    def _may_select(self, host: EntryHost) -> bool:
+        return not host.closed
+
+    @abstractmethod
     def _service_ports(
         self, ctx: Context, name: GlobalName, local: ServiceInfo | None
     ) -> Sequence[FederatedPort]:
-        """Return the ports for a ServiceEntry.
-
-        In mode addon, these are the ports of all clusters, unless our Pods or waypoint would get them too.
-        Mode standalone takes those that all clusters have. If there are none, a waypoint keeps its own ports.
-        """
-        is_addon = self._settings.mode.has_istiod
-        if name.common_ports and (not is_addon or len(name.common_ports) == len(name.ports)):
-            return [port for port in name.ports if port.number in name.common_ports]
-        if local and (self._keeps_own_ports(ctx, local) if is_addon else local.service.has_waypoint):
-            numbers = {port.service_port for port in local.service.ports}
-            return [FederatedPort(number) for number in dict(local.protocols) if number in numbers]
-        return name.ports
+        """Return the ports for a ServiceEntry."""
 
     def _that_fit(
         self, ctx: Context, name: GlobalName, ports: Sequence[FederatedPort]
     ) -> Sequence[FederatedPort]:
         """Return as many *ports* as Istio allows. The clusters take turns, so that none displaces another."""
         ports = list({port.number: port for port in ports}.values())
-        if len(ports) <= _MOST_PORTS:
+        if len(ports) <= MOST_PORTS:
             return ports
         orders = {to.ports for to in ctx.find(self._global_services.definitions, name.key)}
         turns = sorted((at, port) for order in orders for at, port in enumerate(order_of_peer(order)))
         turn = {port: at for at, port in reversed(turns)}
         ranked = sorted(ports, key=lambda to: (to.number not in name.common_ports, turn.get(to.number, 0)))
-        return ranked[:_MOST_PORTS]
+        return ranked[:MOST_PORTS]
 
     def _container_port(self, ctx: Context, local: ServiceInfo, number: int) -> int:
-        """Return the container port that local Pods have for the service port *number*, or 0 without Pods.
-
-        This resolves a named `targetPort`. If the Pods differ, most ready Pods decide, or the lowest number.
-        """
-        pods = ctx.same(self.pod_selectors.table)
-        usual = [port for port in pods.targets if port.service_port == number] if pods else []
-        ports = usual or [port for kind in ctx.find(self._kinds, local.key) for port in kind.entry.ports]
+        """Resolve a named `targetPort`: return the lowest container port for *number*, or 0 without Pods."""
+        ports = (port for kind in ctx.find(self._kinds, local.key) for port in kind.entry.ports)
         return min((port.target_port for port in ports if port.service_port == number), default=0)
-
-    def _address_bytes(self, ctx: Context, local: ServiceInfo | None) -> int:
-        """Return the size of an address in a ServiceEntry's spec, or 0 in mode standalone.
-
-        A waypoint would know only one of two addresses, so there is only one IP family.
-        """
-        if not self._settings.mode.has_istiod:
-            return 0
-        if local is not None and local.source != SERVICE_ENTRY and local.service.addresses:
-            return len(local.service.addresses[0].address)
-        api_server = ctx.get(self._objects, "default/kubernetes")
-        return 16 if api_server is not None and ":" in api_server.spec.cluster_ip else 4
 
     def _traffic_distribution(self, ctx: Context, name: GlobalName, local: ServiceInfo | None) -> str:
         """Return a ServiceEntry's traffic distribution, as a value of the annotation that istiod knows.
 
-        The default is `PreferClose`, and a weighted hostname gets `Any`. Every entry gets the annotation,
-        because otherwise the Namespace's value would apply.
+        The default is `PreferClose`. Every entry gets one, because otherwise the Namespace's would apply.
         """
         if local is not None and local.service.load_balancing == LOCAL_NODE:
             return "PreferSameNode"
-        if self._settings.mode.has_istiod and ctx.get(self._weighted, name.key) is not None:
-            return "Any"  # a preference would come before the weights
-        return _DISTRIBUTIONS.get(self._mixed.distribution(ctx, name).lower(), "PreferClose")
+        return DISTRIBUTIONS.get(self._wanted_distribution(ctx, name).lower(), "PreferClose")
+
+    def _wanted_distribution(self, ctx: Context, name: GlobalName) -> str:
+        return self._global_services.distribution(ctx, name)
 
     def _waypoint_metadata(
         self, ctx: Context, local: ServiceInfo | None, placement: EntryPlacement
@@ -356,79 +289,9 @@ class GlobalServiceEntries:
             bound.setdefault(keys.USE_WAYPOINT_NAMESPACE, local.object.namespace)
         return labels.freeze(bound), {CANARY_WEIGHT.name: weight} if weight else {}
 
-    def _check_entries(self, ctx: Context, service: str, group: _EntryGroup) -> dict[str, Diagnostic]:
-        """Warn where istiod serves a service's global name differently from what the Service asks for.
-
-        Examples are endpoints that are left out, and a traffic distribution that istiod lacks. The warnings
-        name the local Service, or else the ServiceEntry.
-        """
-        entry = group.entries[0]
-        where = (
-            f"{group.source}/{service}" if group.source else f"ServiceEntry/{entry.namespace}/{entry.name}"
-        )
-        problems = self._check_visibility(ctx, where, entry)
-        if group.has_more_ports:
-            problems.append(IstiodProblem.TooManyPorts(where, "spec.ports", entry.hosts[0], _MOST_PORTS))
-        if not group.source:
-            return keyed(problems)
-        if group.placement.problem:
-            problems.append(
-                IstiodProblem.LocalEndpointsLeftOut(where, "spec.selector", group.placement.problem)
-            )
-        if group.ingress_uses_waypoint and not entry.address:
-            # istiod asks the waypoint for 0.0.0.0 if an entry has its address only in its status.
-            problems.append(
-                IstiodProblem.IngressCannotUseWaypoint(
-                    where, f"metadata.labels[{keys.INGRESS_USE_WAYPOINT}]", entry.hosts[0]
-                )
-            )
-        original = ctx.get(self._objects, service)
-        if original is None:
-            return keyed(problems)
-        distribution = original.spec.traffic_distribution or DISTRIBUTION.text(original.metadata)
-        if distribution.lower() in _UNKNOWN_TO_ISTIOD:
-            problems.append(
-                IstiodProblem.DistributionUnknownToIstiod(where, "spec.trafficDistribution", distribution)
-            )
-        if original.spec.internal_traffic_policy == "Local":
-            problems.append(IstiodProblem.NodeLocalOnlyPreferred(where, "spec.internalTrafficPolicy"))
-        return keyed(problems)
-
-    def _check_visibility(self, ctx: Context, where: str, entry: GeneratedServiceEntry) -> list[Diagnostic]:
-        """Warn if the mesh's `serviceEntryVisibility` hides *entry* from other namespaces.
-
-        No field of the ServiceEntry can change that.
-        """
-        visibility = self._mesh.visibility(ctx, entry.namespace)
-        if visibility not in {"NAMESPACE", "NONE"}:
-            return []
-        callers = "nobody" if visibility == "NONE" else f"only namespace {entry.namespace}"
-        return [
-            IstiodProblem.GlobalNameHidden(
-                where,
-                "MeshConfig.serviceEntryVisibility",
-                callers,
-                entry.hosts[0],
-                visibility,
-                entry.namespace,
-            )
-        ]
-
-
-def _proposed_address(host: str, size: int, ports: tuple[GeneratedPort, ...]) -> str:
-    """Propose a virtual IP of *size* bytes for a ServiceEntry with a port that is not HTTP (decision D28).
-
-    Other entries get "", and istiod allocates their address. Without an address in the spec, a sidecar
-    without DNS capture sends all its connections on that port to this entry, wherever they were meant to go.
-    """
-    if not size or all(port.protocol in _HTTP for port in ports):
-        return ""
-    first = choose_allocation(host, GLOBAL_POOL, frozenset())
-    return "" if first is None else ip_text(first.ipv6 if size == 16 else first.ipv4)
-
 
 def _split_if_refused(
-    entry: GeneratedServiceEntry, served: tuple[_EntryHost, ...]
+    entry: GeneratedServiceEntry, served: tuple[EntryHost, ...]
 ) -> tuple[GeneratedServiceEntry, ...]:
     """Return *entry* alone, or one ServiceEntry for each of its hosts if istiod would refuse it.
 
@@ -493,6 +356,11 @@ def _generated_ports(
     return tuple(generated)
 
 
-def _keyed_by_object(_ctx: Context, _service: str, group: _EntryGroup) -> dict[str, GeneratedServiceEntry]:
+def own_ports(local: ServiceInfo) -> list[FederatedPort]:
+    numbers = {port.service_port for port in local.service.ports}
+    return [FederatedPort(number) for number in dict(local.protocols) if number in numbers]
+
+
+def _keyed_by_object(_ctx: Context, _service: str, group: EntryGroup) -> dict[str, GeneratedServiceEntry]:
     """Return the ServiceEntries of one service, each under the key `ServiceEntry/<namespace>/<name>`."""
     return {f"ServiceEntry/{entry.namespace}/{entry.name}": entry for entry in group.entries}

@@ -12,7 +12,6 @@ from peerd.derive.labels import Selection, SelectorIndex
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.policy.authorization import convert_policy
-from peerd.derive.policy.istiod_gaps import IstiodGaps
 from peerd.derive.policy.peer_authentication import (
     convert_peer_authentication,
     oldest,
@@ -96,7 +95,6 @@ class Policies:
         )
         self._unselective = engine.index("policies without a selector", self.wire, _scopes)
         self.diagnostics = (
-            *(IstiodGaps(engine, given).diagnostics if given.settings.mode.has_istiod else ()),
             *(self._services.diagnostics if self._services else ()),
             engine.derive_many("trust domain diagnostics", self._domains, self._unused_alias),
             engine.derive_many(

@@ -8,12 +8,8 @@ from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
-from peerd.derive.problems import keyed
 from peerd.model.authorization import Action, Authorization, Clause, Match, MatchKind, Rule, StringMatch
-from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import PeerInfo, RemotePeer, Trust
-from peerd.model.keys import TRUST_DOMAIN
-from peerd.model.problems.identity import IdentityProblem
 
 NAME = "peerd_unlisted_trust_domains"
 """No AuthorizationPolicy can have this name."""
@@ -44,7 +40,6 @@ class UnlistedDomains:
         self._info = info
         self._links = engine.aggregate("number of links", (peers,), lambda _key, _peer: ((ONLY, 1),))
         self.rule = engine.derive_many("rule against unlisted trust domains", given.inputs.trust, self._rule)
-        self.diagnostics = engine.derive_many("links that lack that rule", peers, self._check)
 
     def _rule(self, ctx: Context, _key: str, _trust: Trust) -> dict[str, Authorization]:
         accepted, info = accepted_domains(ctx, self._given), ctx.get(self._info, ONLY)
@@ -58,17 +53,3 @@ class UnlistedDomains:
         namespace = self._given.mesh.of(ctx).config.root_namespace
         policy = Authorization(NAME, namespace, action=Action.DENY, rules=(Rule((Clause((match,)),)),))
         return {policy.resource_name: policy}
-
-    def _check(self, ctx: Context, key: str, peer: RemotePeer) -> dict[str, Diagnostic]:
-        """Report a peer on our network that can call although its trust domain is not listed.
-
-        The ztunnels that istiod serves do not get the rule.
-        """
-        if not self._given.settings.mode.has_istiod:
-            return {}
-        accepted = accepted_domains(ctx, self._given)
-        if peer.trust_domain in accepted or peer.network != self._given.mesh.of(ctx).network:
-            return {}
-        return keyed(
-            [IdentityProblem.UnlistedMayCall(f"Gateway/{key}", TRUST_DOMAIN.field, peer.trust_domain)]
-        )

@@ -8,8 +8,8 @@ from google.protobuf import json_format
 from peerd.api.istio import security_pb2, workload_pb2
 from peerd.model.changes import ObjectChange
 from peerd.model.mesh import Settings
+from peerd.modes import new_world
 from peerd.sources.manifests import parse
-from peerd.world import World
 from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload
 
@@ -40,7 +40,7 @@ def derive(case, settings=None):
 
 
 def derived(objects, settings=None):
-    world = World(settings or Settings())
+    world = new_world(settings or Settings())
     world.apply(objects)
     assert world.work()
     return world.commit()

@@ -21,8 +21,8 @@ from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.problems.waypoints import WaypointProblem
+from peerd.modes import new_world
 from peerd.publish.generated_manifests import manifest, written_weight
-from peerd.world import World
 from tests.support.builders import kube_objects
 from tests.support.oracles.advice import needs_istiod
 from tests.support.oracles.ztunnel_rules import world_violations
@@ -37,7 +37,7 @@ class Cluster(Seen):
 
     def __init__(self, cluster_id, objects=(), **settings):
         super().__init__()
-        self.world = World(Settings(cluster_id=cluster_id, **settings))
+        self.world = new_world(Settings(cluster_id=cluster_id, **settings))
         self._has_global_names = settings.get("global_names", True) and not settings.get("only_asked_names")
         self.inputs: list[Change] = []  # every change that was ever applied
         self.changed: set[str] = set()  # the services and workloads that the last `apply` changed

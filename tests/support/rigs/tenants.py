@@ -6,7 +6,7 @@ from peerd.model.changes import AllocationChange, IstiodChange, TrustChange
 from peerd.model.federation import Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.mesh import Settings
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.builders import kube_objects
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
@@ -188,7 +188,7 @@ ADDRESSES = (
 
 def derived(changes):
     """Run derivation on *changes*, and allocate an address for each name that needs one."""
-    world, seen = World(Settings(cluster_id="east")), Seen()
+    world, seen = new_world(Settings(cluster_id="east")), Seen()
     given = list(changes)
     taken = {
         address

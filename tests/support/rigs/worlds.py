@@ -18,8 +18,8 @@ from peerd.model.changes import (
     WrittenWeightChange,
 )
 from peerd.model.mesh import Settings
+from peerd.modes import new_world
 from peerd.status.call_watch import CallWatch
-from peerd.world import World
 
 
 class Inputs:
@@ -170,7 +170,7 @@ def finish(world, should_yield=lambda: False):
 
 
 def from_scratch(changes, settings=None):
-    world, seen = World(settings or Settings()), Seen()
+    world, seen = new_world(settings or Settings()), Seen()
     world.apply(changes)
     seen.take(finish(world))
     return seen

@@ -30,8 +30,8 @@ COSTS = {  # keys that the engine runs, and records that it stores
     ("addon", "Pod"): (4, 5),
     ("addon", "Pod of a shared Service"): (8, 9),
     ("addon", "Service"): (20, 17),
-    ("addon", "shared Service"): (103, 68),
-    ("addon", "import with a new name"): (119, 59),
+    ("addon", "shared Service"): (102, 68),
+    ("addon", "import with a new name"): (117, 59),
     ("addon", "import of a known name"): (76, 24),
 }
 FEW = 5  # objects of each kind exist already, so that nothing is the first of its kind

@@ -9,7 +9,7 @@ import msgspec
 from peerd.model import keys
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.builders import kube_objects
 from tests.support.rigs.bare_istiod.objects import with_slice
 from tests.support.rigs.clusters import namespace, put
@@ -26,7 +26,7 @@ def application(number, *, ready=True):
 
 
 def world_of(services):
-    world = World(Settings(mode=RunMode.ADDON))
+    world = new_world(Settings(mode=RunMode.ADDON))
     world.apply([namespace("shop"), *(change for n in range(services) for change in application(n))])
     finish(world)
     return world

@@ -8,7 +8,7 @@ from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import LabelRequirement, LabelSelector, ObjectMeta
 from peerd.model.mesh import MeshConfig, ScopeRule, Settings
 from peerd.model.mode import RunMode
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.reported import Reported
 from tests.support.rigs.clusters import config_map, namespace, pod, service, system
 from tests.support.rigs.derived import diagnostics, workload
@@ -84,7 +84,7 @@ def test_of_a_field_that_is_written_twice_the_last_value_counts():
 
 
 def test_an_unreadable_configuration_keeps_the_last_good_one():
-    world, seen = World(Settings()), Seen()
+    world, seen = new_world(Settings()), Seen()
     for batch in ([*OBJECTS, config_map("trustDomain: td")], [config_map("a: [")]):
         world.apply(batch)
         seen.take(finish(world))

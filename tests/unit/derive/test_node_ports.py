@@ -5,7 +5,7 @@ import json
 import pytest
 
 from peerd.model.mesh import Settings
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.rigs.derived import changes, derive
 from tests.support.rigs.worlds import finish
 
@@ -119,7 +119,7 @@ def test_the_announced_nodes(case):
 
 
 def test_the_announcement_follows_nodes_and_pods():
-    world = World(Settings())
+    world = new_world(Settings())
     steps = [
         ((*gateway("Local"), *THREE, pod(1)), [1]),
         ((pod(2),), [1, 2]),

@@ -9,7 +9,7 @@ from peerd.model.changes import ObjectChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.builders.kube_objects import service
 from tests.support.rigs.clusters import Cluster, put_all
 from tests.support.rigs.derived import changes, derive
@@ -87,7 +87,7 @@ def test_a_pod_that_seems_to_have_lost_its_address_stays_in_its_service_unless_i
 
 
 def test_the_former_owner_leaves_with_the_arrival_of_the_new_one_and_returns_without_it():
-    world, seen = World(Settings()), Seen()
+    world, seen = new_world(Settings()), Seen()
     steps = [
         (changes(pod("a", 1, "terminating").encode()), ["a"]),
         (changes(pod("b", 2, "ready").encode()), ["b"]),

@@ -8,7 +8,7 @@ from peerd.model.changes import TrustChange
 from peerd.model.federation import ListedDomain, Trust
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
 from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, config_map, gone, namespace, remote_gateway, system
@@ -91,7 +91,7 @@ def test_cluster_local_is_no_alias_while_a_peer_has_it():
         assert (admits(seen, written), admits(seen, other)) == (True, False)
         assert "data.mesh.trustDomainAliases" in [each.field for each in diagnostics(seen)]
 
-    world, seen = World(Settings()), Seen()
+    world, seen = new_world(Settings()), Seen()
     world.apply([*objects("DENY", source(principals=[PROBE])), PEER])
     seen.take(finish(world))
     assert (admits(seen), admits(seen, "cluster.local")) == (True, False)

@@ -7,7 +7,7 @@ from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import Pod, PodStatus
 from peerd.model.kube.meta import KubeObject, ObjectKey, ObjectMeta
 from peerd.model.mesh import Settings
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.oracles.golden import cases, derive, input_of
 from tests.support.rigs.worlds import Seen, finish
 
@@ -18,7 +18,7 @@ def pod(name, app, ip="10.0.0.1"):
 
 
 def test_the_first_commit_has_this_clusters_own_peer_info():
-    world = World(Settings(cluster_id="c", network="n"))
+    world = new_world(Settings(cluster_id="c", network="n"))
     first = finish(world)
     assert (first.info.cluster, first.info.network, first.network) == ("c", "n", "n")
     world.apply([pod("p", "a")])
@@ -27,14 +27,14 @@ def test_the_first_commit_has_this_clusters_own_peer_info():
 
 
 def test_unknown_kinds_are_ignored():
-    world = World(Settings())
+    world = new_world(Settings())
     finish(world)
     world.apply([ObjectChange("Secret", ObjectKey("a", "b"), KubeObject(ObjectMeta("b", "a")))])
     assert finish(world).addresses == ()
 
 
 def test_pods_with_equal_labels_share_memory():
-    world = World(Settings())
+    world = new_world(Settings())
     world.apply([pod("p1", "a"), pod("p2", "a"), pod("p3", "b")])
     finish(world)
     first, second, third = (facts.shape for facts in world.inputs.pods.values.values())
@@ -44,7 +44,7 @@ def test_pods_with_equal_labels_share_memory():
 
 def test_the_shared_memory_of_pods_is_limited(monkeypatch):
     monkeypatch.setattr("peerd.derive.inputs.POD_SHAPES", POD_SHAPES._replace(value=3))
-    world = World(Settings())
+    world = new_world(Settings())
     world.apply([pod(f"p{i}", f"a{i}") for i in range(10)])
     assert len(finish(world).addresses) == 10
     assert len(world.inputs._shapes) <= 3
@@ -52,7 +52,7 @@ def test_the_shared_memory_of_pods_is_limited(monkeypatch):
 
 @pytest.mark.provokes("DerivationFailed")
 def test_a_problem_is_reported_and_withdrawn(monkeypatch):
-    world, problems = World(Settings()), {}
+    world, problems = new_world(Settings()), {}
     real = world.pods.wire._function
 
     def failing(ctx, key, facts):
@@ -76,7 +76,7 @@ def test_a_problem_is_reported_and_withdrawn(monkeypatch):
 
 
 def test_recorded_cases_in_one_world_come_and_go_without_a_trace():
-    world, seen = World(Settings()), Seen()
+    world, seen = new_world(Settings()), Seen()
     everything = [change for case in cases() for change in input_of(case)]
     world.apply(everything)
     seen.take(finish(world))

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.builders.random_worlds import histories, populated, settings_of_worlds, worlds
 from tests.support.oracles.ztunnel_rules import world_violations
 from tests.support.rigs.clusters import pod, service
@@ -20,7 +20,7 @@ relaxed = settings(max_examples=80)
 
 class Follower:
     def __init__(self, settings=None):
-        self.world, self.seen, self.inputs = World(settings or Settings()), Seen(), Inputs()
+        self.world, self.seen, self.inputs = new_world(settings or Settings()), Seen(), Inputs()
 
     def apply(self, batch):
         """Derive a batch. `Seen` fails the test if a reported change has no effect or a name occurs twice."""
@@ -59,7 +59,7 @@ def test_any_history_gives_what_a_fresh_start_gives(history, given_to):
 @given(histories, st.randoms(use_true_random=False))
 def test_no_revision_shows_half_a_batch(history, order):
     """The next batch arrives while the current batch is still being derived."""
-    world, seen, undisturbed = World(Settings()), Seen(), Follower()
+    world, seen, undisturbed = new_world(Settings()), Seen(), Follower()
     world.apply(history[0])
     for batch, following in pairwise([*history, []]):
         world.work(lambda: True)  # starts to derive the batch, and pauses at once

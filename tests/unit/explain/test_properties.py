@@ -15,7 +15,7 @@ from peerd.explain.view import View
 from peerd.model.address import Locality, Mode, Service, TunnelProtocol, Workload, ip_text, parse_ip
 from peerd.model.identity import SpiffeId
 from peerd.model.mesh import Settings
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.builders.random_objects import one_of
 from tests.support.builders.random_worlds import populated
@@ -154,7 +154,7 @@ def test_the_pods_and_the_failing_share_are_those_of_the_models(east, west, nort
 def test_every_name_and_address_of_any_world_goes_where_the_model_says(changes, namespace):
     """These worlds have ServiceEntries, waypoints, aliases and contested addresses, but no second cluster."""
     cluster = Seen()  # a `Cluster` would refuse some of these worlds
-    cluster.world = World(Settings(cluster_id="east"))
+    cluster.world = new_world(Settings(cluster_id="east"))
     cluster.world.apply(changes)
     cluster.take(finish(cluster.world))
     ztunnel, client = Ztunnel(cluster.addresses.values()), Client(cluster.network, namespace, "east")

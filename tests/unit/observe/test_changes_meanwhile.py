@@ -16,6 +16,7 @@ from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.model.printable import json_lines
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
+from peerd.modes import new_world
 from peerd.observe.call import call_page
 from peerd.observe.config_dump import config_dump
 from peerd.observe.differences import differences_page
@@ -23,7 +24,6 @@ from peerd.observe.names import names_page
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
 from peerd.status.gateway_conditions import Path, PathFacts
-from peerd.world import World
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.store import ResourceStore
@@ -40,7 +40,7 @@ class Churn:
 
     def __init__(self, seed, mode):
         self.random, self._mesh = Random(seed), RandomMesh(seed)
-        self.world = World(Settings(cluster_id="east", mode=mode))
+        self.world = new_world(Settings(cluster_id="east", mode=mode))
         self.store = ResourceStore((ADDRESS, AUTHORIZATION), "test", sends_addresses=not mode.has_istiod)
         self.history = History(self, "east", self.world.served_names)
         self.commits = 0

@@ -12,7 +12,7 @@ from peerd.model.federation import Freshness
 from peerd.model.keys import DRAINING_WEIGHT
 from peerd.model.mode import RunMode
 from peerd.model.routing import Health, Probed, ProbedAddress, Reason
-from peerd.world import World
+from peerd.modes import new_world
 from tests.support.builders.attached import waypoint
 from tests.support.builders.kube_objects import HTTP
 from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
@@ -167,7 +167,7 @@ class Twins:
         )
         self._link("south", "0")
         self._grant()
-        self.paced, self._given = World(mesh.east.world.mesh.settings), 0
+        self.paced, self._given = new_world(mesh.east.world.mesh.settings), 0
         self.health, self.drained = dict.fromkeys(self.PEERS, Health.GOOD), set()
         self.follow()
         self.paced.let_imports_wait()

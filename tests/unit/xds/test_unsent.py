@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from peerd.app.pipeline import Pipeline
 from peerd.model.mesh import Settings
 from peerd.model.resource import ADDRESS, AUTHORIZATION
-from peerd.world import World
+from peerd.modes import new_world
 from peerd.xds.core import address
 from peerd.xds.core.store import ResourceStore
 from tests.support.builders.random_worlds import histories
@@ -17,7 +17,7 @@ from tests.support.waiting import cancel
 
 async def stored(history, *, sends):
     store = ResourceStore((AUTHORIZATION, ADDRESS), "test", sends_addresses=sends)
-    pipeline = Pipeline(World(Settings()), store, lambda _commit: asyncio.sleep(0, ()))
+    pipeline = Pipeline(new_world(Settings()), store, lambda _commit: asyncio.sleep(0, ()))
     running = asyncio.create_task(pipeline.run())
     for batch in history:
         pipeline.submit(batch)

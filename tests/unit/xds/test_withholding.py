@@ -31,7 +31,7 @@ def rule(*objects, unsynced=True, unknown=False, present=(), cluster="east", dom
         unsynced=lambda: unsynced,
         unknown=lambda: {PEER} if unknown else (),
         present=lambda name: name in present,
-        world=Cluster(cluster, objects).world,
+        given=Cluster(cluster, objects).world.given,
     )
 
 

@@ -1,4 +1,4 @@
-"""Finds the *mixed* global names: those whose Service wants peers beside its own ready Pods (`--mode=addon`).
+"""Finds the *mixed* global names: those whose Service wants peers beside its own ready Pods.
 
 Routing treats such a name like an ordinary one. Any other global name leads to the local Pods alone while one
 is ready, which needs fewer objects and no gateway.
@@ -53,22 +53,20 @@ class MixedNames:
     def __init__(self, engine: Engine, given: GivenNames, steering: Collection[str, SteeringPolicy]) -> None:
         self._settings, self._hostnames = given.settings, given.hostnames.table
         self._names, self._steering = given.global_services, steering
-        self._is_addon = given.settings.mode.has_istiod
-        own = engine.filter("names that may mix", (self._names.names,), lambda to: self._is_addon and to.own)
+        own = engine.filter("names that may mix", (self._names.names,), lambda to: to.own)
         self.requests = engine.derive(
             "requests to mix", own, self._request, joined=(steering, self._hostnames)
         )
         self.table = engine.filter("mixed names", (self.requests,), lambda request: not request.obstacle)
         services = engine.derive("services of mixed names", self.table, lambda _c, _k, to: to.service)
-        ordinary = [self._hostnames] if self._is_addon else []
-        self.merged = engine.union("services that istiod merges with peers", services, *ordinary)
+        self.merged = engine.union("services that istiod merges with peers", services, self._hostnames)
 
     def distribution(self, ctx: Context, name: GlobalName) -> str:
         """Return a hostname's traffic distribution. That of a mixed name comes from the local Service.
 
         Others have that of the oldest Service. With it, a peer could take calls from our ready Pods.
         """
-        request = ctx.get(self.table, name.key) if self._is_addon and name.own else None
+        request = ctx.get(self.table, name.key) if name.own else None
         return request.distribution if request else self._names.distribution(ctx, name)
 
     def stays_here_unless_steered(self, ctx: Context, key: str) -> bool:

@@ -1,0 +1,96 @@
+"""Connects routing for the ztunnels that peerd serves. They can choose by port, and call stand-ins."""
+
+from peerd.derive.differences.pod_rules import PodPolicies
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.summaries import Summaries
+from peerd.derive.hop.targets import HopUpstreams
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.services import ServiceInfo
+from peerd.derive.problems import keyed
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.routing import SteeringProblem
+from peerd.model.routing import OWN_CLUSTER, USUAL, ClusterRoute
+from peerd.model.steering import Steering
+from peerd.routing.backends import Backends, stand_in_key
+from peerd.routing.dangers import Dangers
+from peerd.routing.decision import Decision, Division, Routing
+from peerd.routing.port_plans import PortPlan
+from peerd.routing.shares import NO_STEERING, Backend, Shares
+from peerd.routing.steering_policies import SteeringPolicy
+from peerd.routing.tables import RoutingTables
+from peerd.routing.traffic_distribution import Preferences
+from peerd.routing.unusual_routes import RoutesByName, by_link, routes_by_name
+from peerd.routing.waypoint_failover import StandIns
+from peerd.standalone.ports import ZtunnelPortPlans, routes_of_all_ports, shares_by_port
+
+
+class ZtunnelTables(RoutingTables):
+    """A peer that NetworkPolicies block keeps its rank here, and is a danger."""
+
+    def __init__(
+        self, engine: Engine, given: GivenWorkloads, exports: Summaries, hop: HopUpstreams, pods: PodPolicies
+    ) -> None:
+        super().__init__(engine, given, exports, hop, pods)
+        preferences, dangers = Preferences(engine, given), Dangers(engine, given, self)
+        backends = _Backends(engine, given, self, dangers, engine.union("imports that rank as blocked"))
+        self.routing = _Routing(engine, given, self, backends, preferences, port_plans=ZtunnelPortPlans)
+        self.stand_ins = StandIns(engine, given, self.routing, self.for_machines)
+        self._connect(engine, given)
+
+
+class _Backends(Backends):
+    def _keys(self, ctx: Context, imported: Import) -> tuple[str, ...]:
+        keys = super()._keys(ctx, imported)
+        if imported.replaces_waypoint:
+            keys += tuple(stand_in_key(key) for key in keys if not imported.is_closed(key))
+        return keys
+
+
+class _Routing(Routing):
+    def _divide(self, backends: list[Backend], steering: Steering, ports: PortPlan | None) -> Division:
+        if ports is None:
+            return super()._divide(backends, steering, None)
+        by_port = shares_by_port(backends, steering, ports)
+        return backends, by_port, routes_of_all_ports(by_port)
+
+    def _has_plan(self, main: Shares, steering: Steering) -> bool:
+        return main.is_steered or bool(main.parts and steering != NO_STEERING)
+
+    def _beside_our_pods(self, _ctx: Context, info: ServiceInfo, _key: str, steering: Steering) -> Steering:
+        # Our waypoint would also send on the calls that peers have steered to us, maybe in a circle.
+        return Steering(steering.failover) if info.service.has_waypoint else steering
+
+    def _check(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
+        info, steering = self.local_service(ctx, policy.service, key), policy.steering
+        problems = super()._check(ctx, key, policy)
+        if (
+            info
+            and policy.binds_us
+            and info.service.has_waypoint
+            and (steering.weights or steering.min_ready)
+        ):
+            where = f"{info.source}/{policy.service}"
+            return problems or keyed([SteeringProblem.SteeringBehindWaypoint(where, steering.field)])
+        return problems
+
+
+def unusual_routes(
+    engine: Engine, routing: Routing, overruled: RoutesByName
+) -> Collection[tuple[str, str], ClusterRoute]:
+    """Return the collection of all routes that need an explanation."""
+    return engine.union(
+        "unusual routes",
+        engine.derive_many("overruled routes by link", overruled, by_link),
+        routes_by_name(engine, routing),
+        engine.derive_many("our routes for steered names", routing.decisions, _own_route),
+    )
+
+
+def _own_route(_ctx: Context, key: str, decision: Decision) -> dict[tuple[str, str], ClusterRoute]:
+    route = decision.routes.get(OWN_CLUSTER, USUAL)
+    return (
+        {}
+        if route == USUAL
+        else {(key, OWN_CLUSTER): ClusterRoute(decision.backends[0].cluster, OWN_CLUSTER, route)}
+    )
