@@ -11,6 +11,6 @@ Two peers go through these steps, in the modules shown:
    on to derivation.
 5. Heartbeat: the dialler sends a heartbeat every 15 s and expects an answer (`core/heartbeat.py`).
 
-docs/internals/architecture.md says what happens when a peer disappears.
+docs/internals/code-paths.md says what happens when a peer disappears.
 `persistence.py` keeps imports over restarts. `peers.py` has the table that shows peers to operators.
 """

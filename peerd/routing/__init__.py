@@ -7,9 +7,9 @@ Data runs in one direction:
    dangers.py finds the peers in which some calls would fail.
 2. Shares. `shares` (shares.py) is a pure function of these facts. decision.py calls it, and keeps the result.
 3. An encoder. For peerd's own ztunnels, weights.py gives endpoints a weight where that is needed. In mode
-   addon, `assign_load` (rules.py) finds the endpoints and whole weights that istiod can express.
+   addon, `assign_load` (peerd/addon/routing) finds the endpoints and whole weights for istiod.
 
-The hop, the statuses and `explain` only read the results. docs/internals/architecture.md lists each rule.
+The hop, the statuses and `explain` only read the results. docs/internals/routing.md lists each rule.
 
 For example, `shop/reviews` has one ready Pod in east, where this peerd runs, six in west and two in north.
 All three are on different networks, and north fails its probes:

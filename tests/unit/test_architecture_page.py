@@ -1,4 +1,4 @@
-"""docs/internals/architecture.md and the rules of routing mention only files and functions that exist."""
+"""The pages about the code's structure mention only files and functions that exist."""
 
 import ast
 import re
@@ -7,7 +7,10 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs/internals/architecture.md").read_text("utf-8")
+PAGE = "".join(
+    (ROOT / f"docs/internals/{name}.md").read_text("utf-8")
+    for name in ("architecture", "code-paths", "routing")
+)
 STAGES = re.findall(r"^\|.*\| `(\S+)` \| `(\S+)` \|$", PAGE, re.MULTILINE)
 
 
@@ -27,7 +30,7 @@ def test_every_path_on_the_page_exists():
 
 
 def test_each_rule_of_routing_names_a_function_of_that_package():
-    page = PAGE.partition("### The rules of routing")[2].partition("\n#")[0]
+    page = PAGE.partition("## The rules of routing")[2].partition("\n#")[0]
     cells = re.findall(r"^\| \d+ \|.*\| ([^|]*) \|$", page, re.MULTILINE)
     defined = set()
     for path in (

@@ -2,7 +2,7 @@
 
 `assign_load` begins with each peer's route by `shares`, and adds what istiod can and cannot express.
 Mirrors, WorkloadEntries, the hop, the status and `explain` only read its result.
-docs/internals/architecture.md lists the rules in their order.
+docs/internals/routing.md lists the rules in their order.
 
 Each step takes the peers' assignments and returns them with some fields changed.
 """
