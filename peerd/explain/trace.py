@@ -39,8 +39,10 @@ _ALL = Fraction(1)
 def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
     """Follow *call* from the cluster *home*. Knowledge ends at the clusters that are not among *others*."""
     explanation = _follow(call, home, others)
-    steps = explanation.steps
-    return msgspec.structs.replace(explanation, steps=(*steps, *network.unchecked((home, *others), steps)))
+    steps = (*explanation.steps, *network.unchecked((home, *others), explanation.steps))
+    failure = "" if explanation.fails else home.served.failure
+    notes = (f"other calls to this name fail: {failure}",) if failure else ()
+    return msgspec.structs.replace(explanation, steps=steps, notes=notes)
 
 
 def _follow(call: Call, home: View, others: Sequence[View]) -> Explanation:

@@ -91,8 +91,7 @@ async def explain_call(
         for view in views:
             view.objects = msgspec.structs.replace(view.objects, listening=listening)
         explanation = explain(call, here, views[1:])
-    if here.served.failure and not explanation.fails:
-        notes.append(f"other calls to this name fail: {here.served.failure}")
+    notes += explanation.notes
     return msgspec.structs.replace(explanation, notes=tuple(sorted(notes))), len(views) > len(others)
 
 

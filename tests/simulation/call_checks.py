@@ -64,12 +64,17 @@ class CallChecks(Checks):
                 problem = (
                     f"{client.name} does not call {workload.uid}, which has worked for {now - since:.0f} s"
                 )
-                self.check(HEALTHY_PATHS, workload.services or service in self.truth.steered, problem)
+                self.check(HEALTHY_PATHS, workload.services or self._may_idle(client, peer, service), problem)
                 good |= names
         for workload, names, seconds in dead:
             problem = f"{client.name} still calls {workload.uid}, which has been dead for {seconds:.0f} s"
             self.check(DEAD_PATHS, not names & good, problem)
         self.check(LAST_PATH, offered <= called, f"{client.name} has no path to {sorted(offered - called)}")
+
+    def _may_idle(self, client, peer, name):
+        """share_checks.py judges steered names, and those with unequal policies, at each quiet moment."""
+        truth = self.truth
+        return name in truth.steered or truth.may_be_kept_out(client.cluster, peer, name, self.quiet_at)
 
     def _fault(self, replica, path):
         """Return what happens to a new connection: "" if it works, and None if that depends on the Pods."""

@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import replace
 from fractions import Fraction
 
+from peerd.model.address import Workload
 from tests.simulation.checks import Checks
 from tests.simulation.guarantees import SHARES
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
@@ -33,12 +34,28 @@ class ShareChecks(Checks):
                     seen = shares(client, network, f"{name}.shop.{self.truth.domain(client.cluster)}")
                     problem = f"{client.name} shares {name} as {_text(seen)}, not as {_text(expected)}"
                     self.check(SHARES, are_near(seen, expected), problem)
+            self._look_at_policies(client)
+
+    def _look_at_policies(self, client):
+        """A closed peer has no endpoint in our names. One that stands by has none on our port 80."""
+        viewer, truth = client.cluster, self.truth
+        workloads = [each for each in client.addresses.values() if isinstance(each, Workload)]
+        for name in sorted(truth.services[viewer]):
+            hosts = {f"shop/{name}.shop.{domain}" for domain in (truth.domain(viewer), "svc.cluster.local")}
+            for peer in (each for each in truth.clusters if truth.is_kept_out(viewer, each, name)):
+                entries = (to for each in workloads if each.cluster_id == peer for to in each.services)
+                ports = {port.service_port for to in entries if to.service in hosts for port in to.ports}
+                wrong = sorted(ports if name in truth.policies[viewer] else ports & {80})
+                problem = f"{client.name} calls {name} in {peer} on {wrong}, although their policies differ"
+                self.check(SHARES, not wrong, problem)
 
     def _expected(self, viewer, name):
         """Return nothing if no annotation decides."""
         truth = self.truth
         exporters = [
-            each for each in truth.exporters(viewer, name) if truth.domain(each) == truth.domain(viewer)
+            each
+            for each in truth.exporters(viewer, name)
+            if truth.domain(each) == truth.domain(viewer) and not truth.is_kept_out(viewer, each, name)
         ]
         pods = {each: count for each in exporters if (count := self._reachable_pods(viewer, each, name))}
         steering = self._steering(viewer, viewer, name) if name in truth.services[viewer] else None

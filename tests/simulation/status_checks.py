@@ -10,6 +10,7 @@ from peerd.explain.served import collect
 from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.limits import METRIC_NAMES
+from peerd.model.call_status import CallState
 from peerd.model.diagnostic import Level
 from peerd.model.steps import run_to_end
 from peerd.observe.call import cluster_facts
@@ -18,7 +19,7 @@ from peerd.observe.names import names_page
 from peerd.observe.page import tables
 from peerd.observe.page.table import Choice
 from peerd.operate.check.calls import calls
-from peerd.status.call_status import fails_at_backend
+from peerd.status.call_status import fails_at_backend, state_of
 from peerd.status.service_conditions import ROUTED
 from peerd.status.shared_services import shared_service
 from tests.support.builders import checked_facts
@@ -48,12 +49,10 @@ def answers(peerd):
     return {key: {view: said[key] for view, said in views.items() if key in said} for key in rows}
 
 
-def explain_fails(peerd, key):
+def explained(peerd, key):
     namespace, _, host = key.partition("/")
     call, cluster = Call(host, 0, namespace), cluster_facts(run_to_end(take_snapshot(peerd)))
-    return explain(
-        call, View(run_to_end(collect(call, cluster, peerd.store, peerd.world.served_names)))
-    ).fails
+    return explain(call, View(run_to_end(collect(call, cluster, peerd.store, peerd.world.served_names))))
 
 
 def disagreements(replica, has_pods=()):
@@ -65,13 +64,16 @@ def disagreements(replica, has_pods=()):
             yield f"{replica.name} says of {key}: {said}"
         elif has_pods.get(key) is fails:
             yield f"{replica.name} says of {key}, which has {'some' if fails else 'no'} Pods: {said}"
-        elif fails and not _fails_by_route(replica.peerd, key) and not explain_fails(replica.peerd, key):
+        elif fails and not _explain_agrees(replica.peerd, key):
             yield f"{replica.name} says that calls to {key} fail, but explain does not"
 
 
-def _fails_by_route(peerd, key):
-    """Such a route may be that of an ingress gateway, which the explained call of a Pod does not take."""
-    return fails_at_backend(peerd.world.served_names._status[key])
+def _explain_agrees(peerd, key):
+    """Explain follows one call of any Pod. If only some routes, ports or callers fail, a note must say so."""
+    explanation, name = explained(peerd, key), peerd.world.served_names._status[key]
+    only_some = fails_at_backend(name) or state_of(name) is CallState.SOME_FAIL
+    cause = peerd.world.served_names.get(key).trouble.cause
+    return explanation.fails or (only_some and any(cause in note for note in explanation.notes))
 
 
 def of_condition(routed):

@@ -73,7 +73,7 @@ def test_no_view_stays_green_while_calls_fail(fault, count, is_standalone):
             fault(mesh, count)
             await mesh.wait(GREEN_SECONDS)
             assert {key for key, answers in said(mesh).items() if answers == {FAILS}} == failing
-            explained = {key for key in islice(truth, 8) if status_checks.explain_fails(peerds[0], key)}
+            explained = {key for key in islice(truth, 8) if status_checks.explained(peerds[0], key).fails}
             assert explained == failing.intersection(islice(truth, 8))
             for _ in range(laws.GREEN_SECONDS - GREEN_SECONDS):
                 await mesh.wait(1)

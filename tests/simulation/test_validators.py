@@ -5,6 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.app import components
+from peerd.derive.differences.pod_rules import NO_MISMATCH, PodPolicies
 from peerd.derive.exports import flat_exports
 from peerd.derive.gateways import gateway_config
 from peerd.derive.gateways.gateway_endpoints import Member
@@ -203,6 +204,11 @@ def weighs_by_the_number_of_pods(patch):
     patch.setattr(
         weights, "split_weight", lambda total, workloads: [(each, int(total) // 8) for each in workloads]
     )
+
+
+@breaks(SHARES)
+def calls_peers_that_lack_our_policy(patch):
+    patch.setattr(PodPolicies, "mismatch", lambda *_: NO_MISMATCH)
 
 
 @breaks(LIVENESS)

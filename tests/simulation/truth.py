@@ -43,6 +43,7 @@ class Truth:
         self.draining = {}  # by viewer and peer: the draining weight
         self.steering = {}  # by cluster and Service; a Service that is created again has the same annotations
         self.steered = set()  # the Services that have annotations in some cluster
+        self.policies = {each: set() for each in self.clusters}  # the Services whose Pods have the DENY rule
         self.expired = set()  # (viewer, peer, replica of the viewer) for each expired link
         self.generations = {}
         self.segments = dict.fromkeys(self.clusters, "")
@@ -105,6 +106,32 @@ class Truth:
         """Return the clusters whose export of *name* may be visible to *viewer*."""
         return [each for each in self.clusters if self._exported(viewer, each, name)]
 
+    def is_kept_out(self, viewer, peer, name):
+        """Return whether policies keep *viewer*'s calls from *peer*.
+
+        A peer that lacks our DENY rule is closed. One with a further rule stands by, unless we steer there.
+        """
+        if not (self._shares_pods(viewer, peer, name) and self._policies_differ(viewer, peer, name)):
+            return False
+        steering = self.steering.get((viewer, name), Steering())
+        return name in self.policies[viewer] or not (steering.weights.get(peer) or peer in steering.failover)
+
+    def may_be_kept_out(self, viewer, peer, name, since):
+        """The same for a *viewer* that may have heard nothing from *peer* after the time *since*."""
+        kinds = "equal policies", "name without our Pods"
+        return all(self.absent_since(since, kind, viewer, peer, name) for kind in kinds)
+
+    def _shares_pods(self, viewer, peer, name):
+        """Return whether the name that leads to *peer* also leads to Pods of *viewer*."""
+        return (
+            self._exported(viewer, viewer, name)
+            and bool(self.services[viewer][name].pods)
+            and self.segments[viewer] == self.segments[peer]
+        )
+
+    def _policies_differ(self, viewer, peer, name):
+        return (name in self.policies[viewer]) != (name in self.policies[peer])
+
     def touched_since(self, viewer, name, moment):
         """Return whether *name* has changed since *moment*, in a way that *viewer* can see."""
         return self._touched.get((viewer, name), _NEVER) >= moment
@@ -152,6 +179,10 @@ class Truth:
                 if name not in self.services[viewer]:
                     yield "local", viewer, name
                 for peer in self.clusters:
+                    if self._policies_differ(viewer, peer, name):
+                        yield "equal policies", viewer, peer, name
+                    if self._shares_pods(viewer, peer, name):
+                        yield "name without our Pods", viewer, peer, name
                     if not self._exported(viewer, peer, name):
                         yield "import", viewer, peer, name
                         yield "endpoints", viewer, peer, name

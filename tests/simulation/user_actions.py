@@ -48,7 +48,7 @@ async def delete(chaos, random):
 @user_action(2)
 async def policy(chaos, random):
     cluster, name = chaos.cluster(random).name, random.choice(NAMES)
-    if name in chaos.world.policies[cluster]:
+    if name in chaos.world.truth.policies[cluster]:
         chaos.world.delete_policy(cluster, name)
     else:
         chaos.world.put_policy(cluster, name)

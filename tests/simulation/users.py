@@ -28,7 +28,6 @@ class Users:
         self._admit_all = (
             set()
         )  # the clusters that are called without a link back; the others have the default
-        self.policies = {name: set() for name in truth.clusters}
 
     # -- Services ----------------------------------------------------------------------------------------
 
@@ -108,7 +107,8 @@ class Users:
     # -- policies ----------------------------------------------------------------------------------------
 
     def put_policy(self, cluster, app):
-        self.policies[cluster].add(app)
+        self.truth.policies[cluster].add(app)
+        self.truth.look(self.loop.time())
         self.note(cluster, f"put policy for {app}")
         spec = {
             "selector": {"matchLabels": {"app": app}},
@@ -119,7 +119,8 @@ class Users:
         self.clusters[cluster].apply(objects.put("AuthorizationPolicy", {"metadata": metadata, "spec": spec}))
 
     def delete_policy(self, cluster, app):
-        self.policies[cluster].discard(app)
+        self.truth.policies[cluster].discard(app)
+        self.truth.look(self.loop.time())
         self.note(cluster, f"delete policy for {app}")
         self.clusters[cluster].apply(objects.gone("AuthorizationPolicy", "shop", f"deny-{app}"))
 

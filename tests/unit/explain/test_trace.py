@@ -468,3 +468,13 @@ def test_an_import_that_its_cluster_no_longer_serves_fails():
     mesh = in_west(REVIEWS, server())
     mesh.clusters["west"] = in_west().clusters["west"]
     assert codes(mesh.explain(NAME)) == ["ImportOutdated"]
+
+
+def test_a_call_that_meets_no_known_fault_has_a_note_if_others_to_its_name_fail():
+    weights = {"peering.peerd.io/weights": "east=1,west=1"}
+    ours = [service("reviews", GLOBAL, annotations=weights), server(ip="10.0.0.9")]
+    stricter = policy(source(namespaces=["lab"]), action="DENY")
+    assert in_west(REVIEWS, server(), east=ours).explain(NAME).notes == ()
+    explanation = in_west(REVIEWS, server(), stricter, east=ours).explain(NAME)
+    assert outcome(explanation) == "works"
+    assert ["DENY" in note for note in explanation.notes] == [True]
