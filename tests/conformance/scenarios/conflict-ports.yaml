@@ -1,4 +1,4 @@
-proves: A port that only the younger Service has leads to its cluster, and both owners are told.
+proves: A port that only the younger Service has leads to its cluster, and the owner that lacks it is told.
 covers: [conflicts, D32]
 clusters:
   west:

@@ -26,10 +26,6 @@ start:
         capacity: 1 in west
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
-    told:
-      Service/shop/reviews:
-      - 'Conflict: reviews.shop.mesh.internal has 80/TCP, 90/TCP in cluster west (the oldest definition), but 80/TCP
-        in cluster north'
   north:
     services:
       shop/reviews.shop.mesh.internal:
