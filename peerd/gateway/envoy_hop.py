@@ -27,7 +27,7 @@ from peerd.gateway.envoy_hop_routes import (
 )
 from peerd.gateway.envoy_listeners import TUNNEL_LOG, encode_chains, hbone_chain, hbone_manager, set_headers
 from peerd.gateway.envoy_packing import number, packed, resource
-from peerd.gateway.envoy_routes import CALLER_HEADER, LUA_FILTER, issuer_script, script
+from peerd.gateway.envoy_routes import CALLER_HEADER, LUA_FILTER, script
 from peerd.gateway.envoy_sockets import SocketOption
 from peerd.model.address import parse_ip
 from peerd.model.gateway_config import GatewayListener, ListenerKind
@@ -75,7 +75,8 @@ def encode_hop_listener(listener: GatewayListener) -> Resource:
     # The script is not part of the routes, because these change often, and it would lose what it remembers.
     admit = next(each for each in manager.http_filters if each.name == LUA_FILTER)
     admit.disabled = False
-    admit.typed_config.value = pb.Lua(default_source_code=issuer_script()).SerializeToString()
+    own_callers = script("caller_issuer", "admit_caller")
+    admit.typed_config.value = pb.Lua(default_source_code=own_callers).SerializeToString()
     pools = packed(
         "extensions.filters.http.set_filter_state.v3.Config",
         pb.HttpSetFilterState(on_request_headers=[_POOL_KEY]),

@@ -127,7 +127,7 @@ def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     metadata = Struct()
     metadata.update(lists)
     refused.metadata.filter_metadata[LUA_FILTER].CopyFrom(metadata)
-    add_script(refused, issuer_script())
+    add_script(refused, _peers_script())
     forwards = _forward_envoys(cluster_header), _forward(cluster_header)
     return [*(_if_script_says("allowed", route) for route in forwards), refused]
 
@@ -143,9 +143,10 @@ def add_script(route: pb.Route, source: pb.InlineString) -> None:
     route.typed_per_filter_config[LUA_FILTER].CopyFrom(config)
 
 
-def issuer_script() -> pb.InlineString:
+def _peers_script() -> pb.InlineString:
     return script(
         "caller_issuer",
+        "ask_peerd",
         "admit_caller",
         XDS_CLUSTER=XDS_CLUSTER,
         ASK_METHOD=unknown_cas.METHOD,

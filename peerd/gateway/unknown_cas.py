@@ -44,7 +44,7 @@ class UnknownCas:
         self._changed = asyncio.Event()
 
     async def answer(self, stream: Stream) -> None:
-        """Answer admit_caller.lua, as soon as the CA is known or its time is over."""
+        """Answer ask_peerd.lua, as soon as the CA is known or its time is over."""
         await self._authenticate(stream)
         stream.admit(Allowance("gateways", trusted=True))
         issuer = stream.metadata.get(ISSUER_HEADER, "")
