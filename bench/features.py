@@ -192,7 +192,7 @@ def _median(costs: list[Cost]) -> Cost:
 
 
 async def _measure(root: Path, seed: int, services: int, blocks: int) -> dict[str, Cost]:
-    costs = {}
+    costs: dict[str, Cost] = {}
     async with fake_peers(root, seed, services, blocks) as (peers, pins):
         links, edits = [*starmap(shapes.link, enumerate(pins[:-1]))], shapes.edits(pins)
         async with cluster_with(root, shapes.OURS, shapes.objects(seed, services * blocks), links) as ours:

@@ -66,7 +66,7 @@ class ReplicaFacts(Record, frozen=True, gc=True, dict=True):
         return cast("T | None", self._decoded[page])
 
     @cached_property
-    def _decoded(self) -> dict[Page[Any], object]:
+    def _decoded(self) -> dict[Page[Any], Any]:
         return {}  # some checks ask for a page once for each Service
 
     def probe(self, link: Link) -> Dials | None:
