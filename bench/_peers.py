@@ -84,7 +84,7 @@ def service(cluster: int, name: str, healthy: int, namespace: str = "bench") -> 
 
 def member(cluster: int) -> Member:
     """Return the record with which other members announce *cluster*."""
-    entrance = DataPlaneAddress("IPAddress", address(cluster), 15008, PORT)
+    gateway_address = DataPlaneAddress("IPAddress", address(cluster), 15008, PORT)
     identity = parse_spiffe_id(IDENTITY)
     return Member(
         f"c{cluster}",
@@ -93,7 +93,7 @@ def member(cluster: int) -> Member:
         identity.namespace,
         identity.service_account,
         f"{cluster:064x}",
-        (entrance,),
+        (gateway_address,),
     )
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from peerd.addon.mirror_server.store import MirrorStore, WatchQueue
-from peerd.addon.mirrors import networks, placeholder_pods, spreading
+from peerd.addon.mirrors import networks, spreading, synthetic_pods
 from peerd.app.pipeline import Pipeline
 from peerd.app.port_override import PortOverrideCheck
 from peerd.cli.main import main
@@ -93,7 +93,7 @@ def _run(notes: str, way: str, *arguments: str) -> None:
         (WatchQueue, "add", lambda *given: timer.add(*given)),  # noqa: PLW0108
     ]
     if way == "gateways":  # in the peer's real network, the link would remain as a gateway
-        for module in (placeholder_pods, spreading):
+        for module in (synthetic_pods, spreading):
             patches += [(module, "network_of_envoys", lambda peer: networks.private_network(peer.cluster))]
     for patch in patches:
         setattr(*patch)

@@ -130,7 +130,7 @@ _PROBLEMS_PAGE = """# Problems
 
 [Status](status.md), the dashboard and [`peerd check`](checks.md) show each problem with the same
 code and severity. Codes do not change between releases; texts may. The message itself names the
-object and the field, fills in the ‹placeholders›, and often has the exact command for the fix.
+object and the field, fills in the ‹values›, and often has the exact command for the fix.
 
 - **error:** calls fail, or peerd ignores the object or a part of it. `check` fails.
 - **warning:** the effect is probably not what was meant.

@@ -161,16 +161,16 @@ PEER_OBJECTS = Limit("peer_objects", 65_000, "objects",
     "Counts the objects that one peer causes in this cluster. A service causes up to three, and a Pod on"
     " this cluster's network one. So 5,000 services and 50,000 Pods fit.")
 RETURNING_NAMES = Limit("returning_names", 20, "Services/s",
-    "Calls return to a peer in turns. Calls that fail, or that need its Pods, do not wait.",
+    "Calls return to a peer at this rate. Calls that fail, or that need its Pods, do not wait.",
     "This and the next limit share one budget. Work for up to 5 s is done at once, and more waits 5 s.")
 RENEWED_NAMES = Limit("renewed_names", 20, "names/s",
-    "Envoys reconnect in turns, and may keep dead connections until then.",
+    "Envoys reconnect at this rate, and may keep dead connections until then.",
     "Each new connection costs two TLS handshakes. A gateway or Pod that stops does not wait.")
 STATUS_REWRITES = Limit("status_rewrites", 20, "Services/s",
-    "The statuses take turns, for at most two minutes.",
+    "The statuses are rate-limited, for at most two minutes.",
     "A drain changes the status of every Service, and istiod, kube-proxy and DNS read each write.")
 FAULT_REWRITES = Limit("fault_rewrites", 5, "Services/s",
-    "The statuses take turns. Those of Services whose calls fail end within 25 s.",
+    "The statuses are rate-limited. Those of Services whose calls fail end within 25 s.",
     "Applies above `prompt_statuses`, when a fault has lasted, or has been over, for two minutes.")
 SLOW_PROBES_S = Limit("slow_probes_seconds", 60, "s",
     "Returns and reconnects go on, although their gateway still answers late.",
@@ -222,7 +222,7 @@ PROBED_ADDRESSES = Limit("probed_addresses", 80, "addresses/s",
 MEASURED_PATHS = Limit("measured_paths", 8, "addresses/s",
     "The loss of each address is measured less often, so calls leave a lossy one later.",
     "A measurement opens eight TCP connections. Addresses that lose packets have a second such budget.")
-CONNECTION_RENEWALS = Limit("connection_renewals", 5, "renewals",
+CONNECTION_RENEWALS = Limit("connection_renewals", 5, "reconnects",
     "The next reconnect waits for up to two minutes, and Envoys may keep dead connections until then.",
     "Counts over ten minutes: the silences of each peer, and the replicas of our gateway that turn unready.")
 STORED_RENEWALS_BYTES = Limit("stored_renewals_bytes", 64 * _KIB, "bytes",
@@ -232,17 +232,17 @@ PROBED_PEERS = Limit("probed_peers", 5, "peers/s",
     "Calls leave a cluster later if its gateway answers and its workloads do not.",
     "Up to 20 peers are asked every 4 s whether any workload answers.")
 PROBED_SERVICES = Limit("probed_services", 10, "services/s",
-    "Services take turns, so calls leave a single broken one later.",
+    "Probes are rate-limited, so calls leave a single broken one later.",
     "Counts services that are suspect or broken, or whose cluster reports no failed tunnels.")
 GATEWAY_PROBES = Limit("gateway_probes", 20, "tunnels/s",
-    "The services of that peer take turns, so calls leave a single broken one later.",
+    "The probes of that peer are rate-limited, so calls leave a single broken one later.",
     "Counts probes of single services, from all clusters together. A peer with n links gets 1/n of it from"
     " us, after a burst for each namespace. A slow gateway gets one in 4 s.")
 PROBE_CONNECTIONS = Limit("probe_connections", 4, "connections/s",
     "Probes of single services wait, and a check ends after three attempts.",
     "Counts retries and new connections, after a burst of 500. Peers and services each have this budget.")
 GATEWAY_COUNTERS_BYTES = Limit("gateway_counters_bytes", 8 * _MIB, "bytes",
-    "The gateway counts as unreadable, so peers probe all our services in turns.",
+    "The gateway counts as unreadable, so peers probe all our services, one after another.",
     "Counts one gateway Pod's list of failed tunnels. Each name that has ever failed takes about 120 bytes.")
 PROBE_FRAMES = Limit("probe_frames", 100, "frames",
     "The probe fails, as if the gateway had ended the connection.",
@@ -788,7 +788,7 @@ GATEWAY_IDLE_CONNECTION_S = Limit("gateway_idle_connection", 900, "s",
     "`envoy_http_downstream_cx_idle_timeout`")
 GATEWAY_WINDOW_BYTES = Limit("gateway_window_bytes", 8 * _MIB, "bytes",
     "The sender waits.",
-    "Applies to the unread data of one tunnel. Envoy renews it only when half is used, so it is twice"
+    "Applies to the unread data of one tunnel. Envoy refills it only when half is used, so it is twice"
     " ztunnel's window. A ztunnel's tunnel never holds more than 4 MiB.",
     "none: flow control")
 GATEWAY_SOCKET_BYTES = Limit("gateway_socket_bytes", 131_072, "bytes",

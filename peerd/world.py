@@ -44,7 +44,7 @@ from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import Services
 from peerd.derive.local.waypoints import Waypoints
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.segments import Segments
 from peerd.derive.network.closed_pods import ClosedPods
 from peerd.derive.objects.service_imports import ServiceImports
@@ -81,7 +81,7 @@ from peerd.status.unserved import Unserved
 Exports = Collection[str, FederatedService]
 
 # These fields of a `Commit` cause writes to the API server, so they never show half of a change of health.
-_AFTER_LAST_STEP = frozenset({"generated", "federation", "obstacles", "routes", "diagnostics"})
+_AFTER_LAST_STEP = frozenset({"generated", "federation", "obstacles", "call_shares", "diagnostics"})
 
 
 class World:
@@ -193,7 +193,7 @@ class World:
 
     def _derive_workloads(self, given: GivenNames) -> GivenWorkloads:
         engine, inputs = self.engine, self.inputs
-        nodes = NodePorts(engine, given.settings, inputs.node_entrances, inputs.pods)
+        nodes = NodePorts(engine, given.settings, inputs.node_addresses, inputs.pods)
         info = OwnPeerInfo(engine, given, segments=self._segments, nodes=nodes)
         self._info_changes = engine.output(info.table)
         policies = Policies(engine, given, given.hostnames.table, links=self.gateways.remote)
@@ -258,7 +258,7 @@ class World:
         self._report(tables.remote.diagnostics, DrainedNames(engine, self.given, tables.routing).diagnostics)
         self._report(*self.flat.diagnostics, *tables.steering.diagnostics)
         self._report(tables.routing.diagnostics, tables.conflicts.diagnostics)
-        services = tables.stand_ins.services, names.local_wire, tables.for_machines, names.wire
+        services = tables.failovers.services, names.local_wire, tables.for_machines, names.wire
         return engine.union("all services", *services)
 
     def _commit_addresses(self, weights: Weights, *replaced: Collection[str, Service]) -> None:
@@ -286,8 +286,10 @@ class World:
         self._commit_as("probed_endpoints", targets.endpoints)
         suspects = Suspects(self.engine, given, tables.inbound.table)
         self._commit_as("gateway_pods", suspects.gateway_pods)
-        # Peers build a narrow name from the whole service.
-        whole = self.engine.filter("offers", (self._exports.table,), lambda to: not is_narrow(to.name))
+        # Peers build a per-Pod name from the whole service.
+        whole = self.engine.filter(
+            "offers", (self._exports.table,), lambda to: not is_per_pod_or_cluster(to.name)
+        )
         return suspects.add_to(self.engine, whole)
 
     def _compare_policies(self, offers: Exports) -> Differences:
@@ -363,7 +365,7 @@ class World:
             taken["diagnostics"] = [
                 (key, each and without_istiod(each)) for key, each in taken["diagnostics"]
             ]
-        taken["renewals"], taken["stopping"], taken["busy_waypoints"] = self._departures.take()
+        taken["reconnects"], taken["stopping"], taken["busy_waypoints"] = self._departures.take()
         info = dict(self._info_changes.take()).get(ONLY)
         changes: dict[str, Any] = {field: tuple(changed) for field, changed in taken.items()}
         return Commit(revision=revision, info=info, network=facts.network, **changes)

@@ -19,7 +19,6 @@ from peerd.addon.reports.standby_load import StandbyLoad
 from peerd.addon.routing.load_assignments import LoadAssignments
 from peerd.addon.routing.local_gateway import LocalGateway
 from peerd.addon.routing.tables import IstiodTables
-from peerd.addon.service_entries.detours import GlobalDetours, served_names
 from peerd.addon.service_entries.istiod_weights import pods_of_global_names
 from peerd.addon.service_entries.lost_fields import lost_ports
 from peerd.addon.service_entries.mixing_problems import MixingProblems
@@ -28,6 +27,7 @@ from peerd.addon.service_entries.peer_entries import PeerGatewayEndpoints
 from peerd.addon.service_entries.remote_sidecars import RemoteSidecars
 from peerd.addon.service_entries.routed_entries import RoutedEntries
 from peerd.addon.service_entries.service_entries import IstiodServiceEntries
+from peerd.addon.service_entries.synthetic_waypoints import SyntheticWaypoints, served_names
 from peerd.addon.service_entries.workload_entries import RemoteWorkloadEntries
 from peerd.addon.subsets.assignments import SubsetAssignments
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -48,11 +48,11 @@ class Generation:
         pods: FlatEndpoints,
     ) -> None:
         routing, flat, same_network_pods = tables.routing, pods.wire, pods.owned
-        detours = GlobalDetours(engine, given, entries=services.table, flat=flat, tables=tables)
-        self.gateway = gateway = LocalGateway(engine, given, tables, detours.by_name)
-        sidecars = RemoteSidecars(engine, given, routing, near=detours.near)
+        synthetic = SyntheticWaypoints(engine, given, entries=services.table, flat=flat, tables=tables)
+        self.gateway = gateway = LocalGateway(engine, given, tables, synthetic.by_name)
+        sidecars = RemoteSidecars(engine, given, routing, near=synthetic.near)
         of_peers = (tables.remote.wire, flat, sidecars.table)
-        targets = MirrorTargets(engine, given, detours.by_name).table
+        targets = MirrorTargets(engine, given, synthetic.by_name).table
         wanted = LoadAssignments(engine, given, tables, targets, of_peers, local_gateway=gateway)
         called_by_envoys = names_called_by_envoys(engine, given, wanted.envoys, wanted.facts)
         demands = Demands(
@@ -103,12 +103,12 @@ class Generation:
         with_weights: tuple[Collection[str, Any], ...] = heavy, groups.heavy, weighted.hidden_entries
         needed = engine.union("ordinary names with weighted entries", *with_weights)
         local = OrdinaryNameEntries(engine, given, tables.placement, needed, tables.routing.ports.table)
-        routed = RoutedEntries(engine, services.table, detours, assignments, weighted.table)
+        routed = RoutedEntries(engine, services.table, synthetic, assignments, weighted.table)
         entries = engine.union("all generated service entries", routed.table, local.table)
         self.tables: list[Collection[str, Any]] = [
             entries,
             routed.second,
-            detours.table,
+            synthetic.table,
             mirrors.entries,
             groups.entries(engine, services.table, local.table),
             weighted.entries,
@@ -118,7 +118,7 @@ class Generation:
         self.tables.append(remote.derive(engine, local.targets, mirrors.weighted_pods))
         limits = AddonLimits(engine, given, tables, assignments)
         self.diagnostics: list[Collection[str, Diagnostic]] = [services.diagnostics]
-        self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics, lacking_ports]
+        self.diagnostics += [synthetic.diagnostics, sidecars.diagnostics, local.diagnostics, lacking_ports]
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
         self.diagnostics += [
             spreading.diagnostics,

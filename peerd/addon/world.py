@@ -23,7 +23,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.obstacles import Obstacles
 from peerd.derive.incremental.engine import Collection
 from peerd.model.mesh import Settings
-from peerd.routing.unusual_routes import by_link
+from peerd.routing.unusual_shares import by_link
 from peerd.routing.urgency import Encoding
 from peerd.routing.weights import Weights
 from peerd.status.differences import Differences
@@ -51,7 +51,7 @@ class AddonWorld(World):
         self._assignments = generation.assignments.values
         self._commit_objects(*generation.tables)
         self._commit_mirrors(tables, generation)
-        self._report_routes(tables, generation, obstacles, differences)
+        self._report_shares(tables, generation, obstacles, differences)
         self._report_limits(tables, generation, weights)
         for endpoints in (past.endpoints, self._configure_gateways().endpoints):
             grouped = self._exports.groups.add_to(engine, endpoints, avoided=generation.avoided)
@@ -88,7 +88,7 @@ class AddonWorld(World):
         self._report(status.diagnostics)
         return status.table
 
-    def _report_routes(
+    def _report_shares(
         self, tables: IstiodTables, generation: Generation, obstacles: Obstacles, differences: Differences
     ) -> None:
         engine, given, assignments, subsets = (
@@ -99,13 +99,17 @@ class AddonWorld(World):
         )
         shares = EnvoyShares(engine, given, tables, assignments, subsets.table)
         shown = shares.assignments
-        routes = engine.derive("unusual routes by name", shown, lambda _c, _k, to: to.routes or None)
+        call_shares = engine.derive(
+            "unusual shares by name", shown, lambda _c, _k, to: to.call_shares or None
+        )
         backends = Backends(engine, given, tables.routing, shown, self._serve_subsets(given, subsets))
-        status = NameStatus(engine, given, tables, obstacles, routes, backends=backends.table)
+        status = NameStatus(engine, given, tables, obstacles, call_shares, backends=backends.table)
         self._commit_as("federation", status.table)
-        self._commit_as("routes", engine.derive_many("unusual routes", routes, by_link))
-        self._report(shares.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, routes))
-        self.served_names = names = IstiodServedNames(given, tables, differences, routes, status)
+        self._commit_as("call_shares", engine.derive_many("unusual shares", call_shares, by_link))
+        self._report(
+            shares.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, call_shares)
+        )
+        self.served_names = names = IstiodServedNames(given, tables, differences, call_shares, status)
         names.follow(shown, clusters_of_subsets(engine, given, assignments, subsets.table), tables.past)
 
     def _report_limits(self, tables: IstiodTables, generation: Generation, weights: Weights) -> None:

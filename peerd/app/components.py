@@ -208,7 +208,7 @@ class Components:
             clock=self.parts.clock,
             of_link=self.federation.knowledge,
             exchange_probes=self.paths.agreement.exchange,
-            renewals=self._dead_connections,
+            reconnects=self._dead_connections,
             emit=self.pipeline.submit,
         )
 

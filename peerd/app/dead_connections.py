@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 import structlog
 
-from peerd.model.changes import RenewedPartsChange
+from peerd.model.changes import ReconnectChange
 from peerd.model.clock import Clock
 from peerd.model.work_budget import WorkBudget
 from peerd.peering.core.dead_connections import DeadConnections, Exports
@@ -23,7 +23,7 @@ class TimedDeadConnections(DeadConnections):
         clock: Clock,
         budget: WorkBudget,
         exports: Exports,
-        emit: Callable[[list[RenewedPartsChange]], None],
+        emit: Callable[[list[ReconnectChange]], None],
     ) -> None:
         self._has_work = asyncio.Event()
         super().__init__(clock, budget, exports, emit, wake=self._has_work.set, report=_report)

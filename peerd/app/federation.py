@@ -38,12 +38,12 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.traffic import EncodedTotals
 from peerd.model.work_budget import WorkBudget
 from peerd.peering.access import PeerAuthorizer, PeerLocations
-from peerd.peering.core.connection_renewals import RenewalCounts
 from peerd.peering.core.heartbeat import heartbeat_rules
 from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.linking import Announced, allow_list
 from peerd.peering.core.members import CAPABILITY, VIEW_CAPABILITY
 from peerd.peering.core.messages import Hello
+from peerd.peering.core.reconnects import ReconnectCounts
 from peerd.peering.core.session import PeerState
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
@@ -82,7 +82,7 @@ class Federation:
         publish: waits until the emitted changes are derived, and sends them to clients.
         owner: returns the local object that owns a given address; empty if there is none.
         registry: lists the streams of peers.
-        budget: paces the renewals of connections that we ask of peers.
+        budget: rate-limits the reconnects that we ask of peers.
         peer_changed: receives the key of a Gateway when the state of its peer changes.
 
     Raises:
@@ -116,7 +116,7 @@ class Federation:
         self._publish = publish
         self._owner = owner
         self._locations = PeerLocations()
-        self._renewal_counts = RenewalCounts[str](budget or WorkBudget())
+        self._reconnect_counts = ReconnectCounts[str](budget or WorkBudget())
         local = LocalCluster(
             config.cluster_id, config.system_namespace, lineage, domain=config.cluster_domain
         )
@@ -252,7 +252,7 @@ class Federation:
             rules=self._rules,
             accepted=self._accepted,
         )
-        dialer, exports = Dialer(shared), ExportAnnouncer(service.commit, parts.clock, self._renewal_counts)
+        dialer, exports = Dialer(shared), ExportAnnouncer(service.commit, parts.clock, self._reconnect_counts)
         self._connections = _Connections(dialer, authorizer, service, exports)
         if self._linked is not None:
             self._linked.redial = dialer.check_ca
@@ -288,18 +288,18 @@ class Federation:
 
     # -- commits and Gateways ----------------------------------------------------------------------------
 
-    def renew_connections(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:
+    def replace_connections(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:
         """Make the Envoys of peers reconnect to all our services, or *only* some. Return their number."""
         if self._connections is None:
             return 0
-        return self._connections.exports.renew(delay, is_urgent=is_urgent, only=only)
+        return self._connections.exports.reconnect(delay, is_urgent=is_urgent, only=only)
 
-    def renewed_exports(self) -> list[str]:
-        return self._renewal_counts.to_store()
+    def reconnected_exports(self) -> list[str]:
+        return self._reconnect_counts.to_store()
 
-    def follow_renewed_exports(self, names: Collection[str]) -> None:
+    def follow_reconnected_exports(self, names: Collection[str]) -> None:
         now = self._parts.clock.monotonic()
-        self._renewal_counts.follow_store(names, now, at_once=self._connections is None)
+        self._reconnect_counts.follow_store(names, now, at_once=self._connections is None)
         if self._connections is not None:
             self._connections.exports.put(())
 
@@ -578,8 +578,8 @@ class _Connections:
         for _, importers in commit.importers:
             self.authorizer.set_importers(importers)
             self.service.authorize_again(lambda _cluster, _identity: True)
-        if commit.exports or commit.renewals or commit.stopping:
-            self.exports.put(commit.exports, commit.renewals, commit.stopping)
+        if commit.exports or commit.reconnects or commit.stopping:
+            self.exports.put(commit.exports, commit.reconnects, commit.stopping)
         if commit.flat_exports:
             self.service.commit_workloads(commit.flat_exports, same_segment=False)
         if commit.segment_flat_exports:

@@ -21,7 +21,7 @@ from peerd.transport.handshakes import HANDSHAKE_SHARE
 from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_options import FOR_PEERS, FOR_ZTUNNELS
 from peerd.transport.relay import Relay
-from peerd.transport.tasks import Turns
+from peerd.transport.tasks import CallbackQueue
 from peerd.transport.tls import TlsSource
 
 if TYPE_CHECKING:  # `peerd gateway` uses this module, and needs no client of the API server
@@ -58,7 +58,7 @@ class SystemNetwork:
     """HTTP/2 on this machine's network (decision D2)."""
 
     def __init__(self) -> None:
-        self._dialled_handshakes = Turns(HANDSHAKE_SHARE)
+        self._dialled_handshakes = CallbackQueue(HANDSHAKE_SHARE)
         self.relay = Relay()
 
     def listen(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource | None) -> Server:

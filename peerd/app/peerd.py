@@ -242,7 +242,7 @@ class Peerd(Components):
         await self._serve_mirrors()
         self._not_ready = ""
         self._ready.set()
-        self.pipeline.start_pacing()
+        self.pipeline.start_rate_limiting()
         log.info("ready", addresses=len(self.store.collection(ADDRESS)))
         self._run(self.identity.proof.run(self.identity.own))
         if isinstance(proof := self.identity.proof, ExternalIdentity):

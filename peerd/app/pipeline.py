@@ -101,7 +101,7 @@ class Pipeline:
         on_commit: called with each commit after its resources are stored. The changes that it returns go
             first in the next batch, so that a new address is served without delay.
         encode_more: encodes a commit's resources for clients other than ztunnels.
-        budget: paces the changes of peers that end no failing calls.
+        budget: rate-limits the changes of peers that end no failing calls.
     """
 
     def __init__(
@@ -151,7 +151,7 @@ class Pipeline:
         if self._queue:
             await self._done.wait()
 
-    def start_pacing(self) -> None:
+    def start_rate_limiting(self) -> None:
         """From now on, new Services and changes of peers may wait. `idle` does not wait for the latter."""
         self.new_services.start(self._world.inputs.services.values)
         self._world.let_imports_wait(self._budget.slow_gateways)

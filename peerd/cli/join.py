@@ -26,7 +26,7 @@ from peerd.operate.errors import FINDINGS
 from peerd.operate.install.install_file import CHARTS
 from peerd.operate.join.card_peers import card_peer
 from peerd.operate.join.checks import findings, istio_faults
-from peerd.operate.join.entrance import public_addresses
+from peerd.operate.join.gateway_exposure import public_addresses
 from peerd.operate.join.generated_files import Output, cluster_files
 from peerd.operate.join.generating import plan_files
 from peerd.operate.join.leaving import FORGET, plan_leave, read_for_leave

@@ -25,7 +25,7 @@ from peerd.model.hop import HopCallers, HopRelay, HopRoute, HopTarget
 from peerd.model.mirror import Mirror, Mirrored, MirrorKey, MirrorUse
 from peerd.model.record import Record
 from peerd.model.rollout import RolloutKey, WaypointComparison
-from peerd.model.routing import ClusterRoute, ProbedLink, ProbedService, ReplicaState
+from peerd.model.routing import ClusterShare, ProbedLink, ProbedService, ReplicaState
 from peerd.model.subset_addresses import Refusals, RemoteGroup, SubsetRoute
 from peerd.model.trust_domains import Refusal
 
@@ -47,9 +47,9 @@ class Commit(Record, frozen=True):
 
     # Summaries of our global services, by resource name.
     exports: tuple[tuple[str, FederatedService | None], ...] = ()
-    # The services whose callers must renew their connections.
+    # The services whose callers must replace their connections.
     # These are events, so no later commit removes them.
-    renewals: tuple[str, ...] = ()
+    reconnects: tuple[str, ...] = ()
     # Likewise, because a Pod stops. Each has the seconds for which that Pod still answers.
     stopping: tuple[tuple[str, int], ...] = ()
     # Also events, by export and uid: a replica of its waypoint fails its probe (True), or is ready (False).
@@ -85,8 +85,8 @@ class Commit(Record, frozen=True):
     probed_endpoints: tuple[tuple[tuple[str, str], Workload | None], ...] = ()
     # The IP addresses of our gateways' Pods, whose failed tunnels are read. There is at most one record.
     gateway_pods: tuple[tuple[str, tuple[str, ...] | None], ...] = ()
-    # The routes that need an explanation, by the name's resource name and the link's key.
-    routes: tuple[tuple[tuple[str, str], ClusterRoute | None], ...] = ()
+    # The shares that need an explanation, by the name's resource name and the link's key.
+    call_shares: tuple[tuple[tuple[str, str], ClusterShare | None], ...] = ()
     # What keeps other clusters from our services, by `<namespace>/<name>`.
     obstacles: tuple[tuple[str, tuple[Diagnostic, ...] | None], ...] = ()
     # Why a peer would refuse our ztunnels' certificates, by the link's key.

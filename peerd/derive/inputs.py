@@ -18,11 +18,11 @@ from peerd.derive.local.mesh import (
     namespace_facts,
 )
 from peerd.derive.local.pod_facts import (
-    NodeEntrance,
+    NodeAddresses,
     PodFacts,
     PodName,
     PodShape,
-    node_entrance,
+    addresses_of_node,
     node_ips,
     node_locality,
     pod_facts,
@@ -51,9 +51,9 @@ from peerd.model.changes import (
     PeerChange,
     PortOverrideChange,
     ProbeChange,
+    ReconnectChange,
     RefusedWeightsChange,
     RenewalChange,
-    RenewedPartsChange,
     RolloutChange,
     TakeoverChange,
     TrustChange,
@@ -104,7 +104,7 @@ class Inputs:
         self.mesh_texts: Input[str, str] = engine.input("mesh configurations of all istiods")
         self.namespaces: Input[str, NamespaceFacts] = engine.input("namespaces")
         self.localities: Input[str, Locality] = engine.input("node localities")
-        self.node_entrances: Input[str, NodeEntrance] = engine.input("node entrances")
+        self.node_addresses: Input[str, NodeAddresses] = engine.input("node addresses")
         self.node_ips: Input[str, tuple[bytes, ...]] = engine.input("all IPs of nodes")
         self.gateways: Input[str, Gateway] = engine.input("gateways")
         self.gateway_classes: Input[str, GatewayClass] = engine.input("gateway classes")
@@ -131,7 +131,7 @@ class Inputs:
         self.views: Input[str, PeerView] = engine.input("peer views")
         self.histories: Input[str, GatewayHistory] = engine.input("histories of peers' gateways")
         self.probes: Input[str, Probed] = engine.input("results of probes")
-        self.renewed_parts: Input[tuple[str, str], int] = engine.input("renewals of dead connections")
+        self.renewed_parts: Input[tuple[str, str], int] = engine.input("reconnects")
         self.failed_hosts: Input[str, bool] = engine.input("hosts that our gateways failed to reach")
         self.reads_gateways: Input[str, GatewayReading] = engine.input("whether all gateway Pods are read")
         self.imports: Input[tuple[str, str], FederatedService] = engine.input("imports")
@@ -214,7 +214,7 @@ class Inputs:
         | FailedTunnelsChange
         | MirrorSyncChange
         | PortOverrideChange
-        | RenewedPartsChange
+        | ReconnectChange
         | WrittenWeightChange
         | RefusedWeightsChange
         | RolloutChange,
@@ -227,7 +227,7 @@ class Inputs:
             yield self.written_weights, change.key, None if change.weight is None else change
         elif isinstance(change, RefusedWeightsChange):
             yield self.refused_weights, change.service, change if change.reason else None
-        elif isinstance(change, RenewedPartsChange):
+        elif isinstance(change, ReconnectChange):
             yield self.renewed_parts, change.key, change.parts or None
         elif isinstance(change, RolloutChange):
             yield self.rollouts, change.key, change.rollout
@@ -268,7 +268,7 @@ class Inputs:
             case "Node":
                 node = obj if isinstance(obj, Node) else None
                 yield self.localities, key.name, None if node is None else node_locality(node)
-                yield self.node_entrances, key.name, None if node is None else node_entrance(node)
+                yield self.node_addresses, key.name, None if node is None else addresses_of_node(node)
                 yield self.node_ips, key.name, None if node is None else node_ips(node)
             case "Namespace":
                 yield self.namespaces, key.name, namespace_facts(obj) if isinstance(obj, Namespace) else None

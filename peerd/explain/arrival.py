@@ -22,7 +22,7 @@ from peerd.model.problems.policies import PolicyProblem
 
 _Ports = Callable[[Workload], int]
 _GAP_CODES = {PolicyProblem.SelectorEmpty.code, PolicyProblem.IstiodMayDropCondition.code}
-_PODS = "{pods}"  # in the text of a judgement, this stands for the names of all endpoints that have it
+_PODS = "{pods}"  # in the text of a diagnostic, this stands for the names of all endpoints that have it
 
 
 def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> list[Step]:
@@ -55,7 +55,7 @@ def policy_steps(view: View, caller: Caller, chosen: Chosen, port: _Ports, calle
 def _grouped(
     view: View, kind: StepKind, chosen: Chosen, judge: Callable[[Workload], Diagnostic]
 ) -> Iterator[Step]:
-    """Yield one step for all endpoints with the same judgement."""
+    """Yield one step for all endpoints with the same diagnostic."""
     groups: dict[Diagnostic, list[Workload]] = defaultdict(list)
     for workload in chosen:
         groups[judge(workload)].append(workload)
@@ -148,7 +148,7 @@ def _policy(view: View, caller: Caller, workload: Workload, port: int, called: i
 
 
 def _doubt_about_istiod(view: View, workload: Workload, answer: Admission, who: str) -> Diagnostic | None:
-    """Return a judgement if the answer depends on a policy that istiod may not give to its ztunnels."""
+    """Return a diagnostic if the answer depends on a policy that istiod may not give to its ztunnels."""
     applied = (each for each in view.records.policies if applies(each, workload) and not each.dry_run)
     deciding = [each for each in answer.policies if each.action is Action.DENY] or applied
     problems = view.served.problems_of(*(f"AuthorizationPolicy/{each.resource_name}" for each in deciding))

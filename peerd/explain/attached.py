@@ -67,7 +67,7 @@ def gateway_name(pod: Workload, view: View) -> str:
 
 
 def judge_policies(service: Service | None, pod: Workload, request: Request, view: View) -> Diagnostic | None:
-    """Judge *request* at the waypoint with this *pod*. Without policies, there is no judgement."""
+    """Judge *request* at the waypoint with this *pod*. Without policies, there is no diagnostic."""
     name = gateway_name(pod, view)
     targets = {Place(GATEWAY, pod.namespace, name), *(() if service is None else (target_of(service, view),))}
     unread = sorted(

@@ -39,8 +39,8 @@ def find_caller(call: Call, home: View) -> tuple[Caller | None, Step]:
     if workload is None and pod is not None and phase != "Running":
         return None, home.fails(StepKind.CALLER, CallProblem.CallerNotRunning.of(name, phase))
     if workload is None:
-        judgement = failure(CallProblem.CallerUnknown.of(name, call.namespace), is_sure=False)
-        return None, step_of(judgement, StepKind.CALLER, home.cluster)
+        diagnostic = failure(CallProblem.CallerUnknown.of(name, call.namespace), is_sure=False)
+        return None, step_of(diagnostic, StepKind.CALLER, home.cluster)
     return _known(name, workload, home)
 
 

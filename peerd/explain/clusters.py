@@ -96,12 +96,12 @@ def _kept_out_by_policies(
 
 def gateway_step(service: Service | None, port: int, chosen: Chosen, home: View, caller: Workload) -> Step:
     """Return the path to the *chosen* endpoints, which are in one other cluster or network."""
-    first, judgement = next(iter(chosen)), _path(service, port, list(chosen), home)
-    if judgement.severity is Level.OK:
-        text = judgement.message + _local_hop(first, caller, home)
-        judgement = lossy_path(first.cluster_id, text) if _is_lossy(first, home) else note(Level.OK, text)
+    first, diagnostic = next(iter(chosen)), _path(service, port, list(chosen), home)
+    if diagnostic.severity is Level.OK:
+        text = diagnostic.message + _local_hop(first, caller, home)
+        diagnostic = lossy_path(first.cluster_id, text) if _is_lossy(first, home) else note(Level.OK, text)
     return step_of(
-        judgement, StepKind.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction())
+        diagnostic, StepKind.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction())
     )
 
 

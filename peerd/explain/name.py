@@ -23,7 +23,7 @@ from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.keys import KeyProblem
-from peerd.model.problems.names import NarrowNameProblem
+from peerd.model.problems.names import PerPodNameProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.waypoints import CLOSED_TO_PEERS, ClosedProblem, WaypointProblem
 
@@ -267,7 +267,7 @@ def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[Cause
             yield _not_imported(call, home, far)
     for whole in (f"{name}.{namespace}{domain}" for domain in GLOBAL_DOMAINS):
         if call.host.endswith(f".{whole}") and whole in home.served.nearby:
-            yield _no_narrow_name(call, call.host.removesuffix(f".{whole}"), (home, *others))
+            yield _no_per_pod_name(call, call.host.removesuffix(f".{whole}"), (home, *others))
     for view in (*others, home):
         if view.objects.get("Service", namespace, name) and (cause := _lacks_name(call, view)):
             yield cause
@@ -283,7 +283,7 @@ def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[Cause
     yield text, "check the name" if home.is_page else f"check the name, or add {look}"
 
 
-def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> Cause:
+def _no_per_pod_name(call: Call, front: str, views: Sequence[View]) -> Cause:
     """Explain why a name for one cluster or Pod does not exist.
 
     The service is known, but not the name of one cluster or Pod. *front* is `[<hostname>.]<cluster>`.
@@ -294,7 +294,7 @@ def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> Cause:
         for problem in (
             view.served.problems_of(service) if view.cluster in {cluster, views[0].cluster} else ()
         ):
-            if NarrowNameProblem.has(problem):
+            if PerPodNameProblem.has(problem):
                 return f"{service} in {view.cluster} reports: {problem.message}", problem.fix
     if hostname:
         fix = "check the cluster and the hostname; only Pods of a headless Service have names"

@@ -67,14 +67,16 @@ def to_peer(home: View, caller: Caller, cluster: str, endpoints: Chosen) -> list
             hops.append((source, peer_pod(cluster, endpoint.addresses), HBONE_PORT))
             continue
         relays = _gateways(home) if takes_local_hop(endpoint, caller.workload, home) else []
-        gateways = [(peer_gateway(cluster, address), port) for address, port in _entrances(home, endpoint)]
+        gateways = [
+            (peer_gateway(cluster, address), port) for address, port in _gateway_addresses(home, endpoint)
+        ]
         hops += connections_to_gateways(source, relays, gateways)
     return _steps(home, caller, StepKind.GATEWAY, _drops(home, hops), sum(endpoints.values(), Fraction()))
 
 
 def to_link(home: View, caller: Caller, cluster: str, share: Fraction) -> list[Step]:
     """Like `to_peer`, if peerd cannot be asked. The addresses are those of the link, if it can be read."""
-    entrances = [
+    gateway_addresses = [
         (parse_ip(address["value"]), port)
         for tree in home.objects.gateways
         if dig(tree, "spec", "gatewayClassName") == REMOTE_CLASS
@@ -83,7 +85,9 @@ def to_link(home: View, caller: Caller, cluster: str, share: Fraction) -> list[S
         for address in dig(tree, "spec", "addresses") or ()
     ]
     source = _end(home, caller.workload)
-    hops = [(source, peer_gateway(cluster, to), port) for to, port in entrances or [(None, HBONE_PORT)]]
+    hops = [
+        (source, peer_gateway(cluster, to), port) for to, port in gateway_addresses or [(None, HBONE_PORT)]
+    ]
     return _steps(home, caller, StepKind.GATEWAY, _drops(home, hops), share)
 
 
@@ -246,7 +250,7 @@ def _addresses(pod: Tree) -> list[bytes]:
     return list(filter(None, map(parse_ip, texts)))
 
 
-def _entrances(home: View, endpoint: Workload) -> Iterator[tuple[bytes | None, int]]:
+def _gateway_addresses(home: View, endpoint: Workload) -> Iterator[tuple[bytes | None, int]]:
     """Yield the addresses of the gateway before *endpoint*, each with its port. A host name gives None."""
     gateway = endpoint.network_gateway
     for place in home.records.hop(endpoint)[1]:

@@ -56,7 +56,7 @@ class Destination(Record, frozen=True):
 
 
 class Step(Record, frozen=True):
-    """One judgement about `share` of all calls. `text` and `fix` are parts of a sentence."""
+    """One diagnostic about `share` of all calls. `text` and `fix` are parts of a sentence."""
 
     kind: StepKind
     result: Result
@@ -66,7 +66,7 @@ class Step(Record, frozen=True):
     share: Fraction = Fraction(1)
     endpoints: tuple[str, ...] = ()  # the Pods that it is about
     destinations: tuple[Destination, ...] = ()
-    to_test: tuple[PodPort, ...] = ()  # test connections to these ports would make the judgement surer
+    to_test: tuple[PodPort, ...] = ()  # test connections to these ports would make the diagnostic surer
     code: str = ""  # if the cause is a problem of the catalogue
     manifest: str = ""  # the YAML of an object that lets the call pass, to be applied in `cluster`
 

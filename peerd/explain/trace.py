@@ -160,9 +160,9 @@ class _Trace:
         own = {each: part for each, part in pods.items() if home.owns(each)}
         if own:
             yield from self._through(home, caller, service, own)
-        if stand_ins := {each: part for each, part in pods.items() if each not in own}:
+        if failovers := {each: part for each, part in pods.items() if each not in own}:
             yield waypoint.replaced(home, share)
-            yield from self._spread(caller, service, stand_ins)
+            yield from self._spread(caller, service, failovers)
         elif not own and home.from_objects and (status := routed(service, home)).others and not status.fault:
             yield from self.by_status(caller, service, status, share)
         elif not own:
@@ -192,8 +192,8 @@ class _Trace:
         if not routes:
             yield from self._onward(view, proxy, service, share)
             return
-        judgement, rule = attached.choose_rule(routes, self._request(view, caller, service))
-        yield step_of(judgement, StepKind.WAYPOINT, view.cluster, share)
+        diagnostic, rule = attached.choose_rule(routes, self._request(view, caller, service))
+        yield step_of(diagnostic, StepKind.WAYPOINT, view.cluster, share)
         if rule is None:
             return
         headers = self._headers | {each.name: each.value for each in rule.sets}
@@ -228,9 +228,9 @@ class _Trace:
         self, view: View, caller: Caller, service: Service | None, pod: Workload, share: Fraction
     ) -> Generator[Step, None, bool]:
         """Yield what the policies of a waypoint say, and return whether the request may go on."""
-        if judgement := attached.judge_policies(service, pod, self._request(view, caller, service), view):
-            yield step_of(judgement, StepKind.POLICY, view.cluster, share)
-        return judgement is None or not ends_call(judgement)
+        if diagnostic := attached.judge_policies(service, pod, self._request(view, caller, service), view):
+            yield step_of(diagnostic, StepKind.POLICY, view.cluster, share)
+        return diagnostic is None or not ends_call(diagnostic)
 
     def to_backend(
         self, view: View, proxy: Caller, called: Service, backend: Backend, share: Fraction

@@ -31,7 +31,7 @@ from peerd.kube.base import FORBIDDEN, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
 from peerd.kube.objects import Ref, live_object
-from peerd.kube.pace import keep_working
+from peerd.kube.rate_limits import keep_working
 from peerd.kube.resources import AUTOSCALER, CONFIG_MAP, DEPLOYMENT, SERVICE, Resource
 from peerd.kube.writer import Writer
 from peerd.limits import SUBSET_ADDRESSES

@@ -17,7 +17,7 @@ from typing import Any
 
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.hop.links import wants_hop
-from peerd.derive.imports.entrances import hbone_port, sidecar_port
+from peerd.derive.imports.gateway_addresses import hbone_port, sidecar_port
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.gateway.pod_settings import EXIT_SECONDS, PodSettings, pod_settings
 from peerd.identity.trusted_domains import Entry, approved_roots, joined, pod_labels, under_own_roots

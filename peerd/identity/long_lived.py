@@ -13,7 +13,7 @@ import structlog
 from peerd.identity.holders import Holders, Longest
 from peerd.kube.base import CONFLICT, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
-from peerd.kube.pace import keep_working
+from peerd.kube.rate_limits import keep_working
 from peerd.kube.resources import LEASE, LEASE_NAME
 from peerd.model.generated import FIELD_MANAGER
 from peerd.state.keyed_log import Table

@@ -22,8 +22,8 @@ import msgspec
 
 from peerd.kube.drift import drift, removal_patch
 from peerd.kube.objects import LiveObject, Ref, live_object
+from peerd.kube.priorities import USUAL_PRIORITY, Urgency
 from peerd.kube.resources import DEPLOYMENT
-from peerd.kube.turns import USUAL_TURN, Urgency
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL
 from peerd.model.record import Record
@@ -71,8 +71,23 @@ class ManagedObject:
     """The requested state, the live state, and the last write of one object. Times are monotonic."""
 
     __slots__ = (
-        "_last_write", "_old_labels", "_owns", "_server_form", "_synced", "closing", "edits", "exact",
-        "failures", "is_read", "live", "manifest", "order", "problem", "ref", "requested", "turn",
+        "_last_write",
+        "_old_labels",
+        "_owns",
+        "_server_form",
+        "_synced",
+        "closing",
+        "edits",
+        "exact",
+        "failures",
+        "is_read",
+        "live",
+        "manifest",
+        "order",
+        "priority",
+        "problem",
+        "ref",
+        "requested",
     )  # fmt: skip
 
     def __init__(self, ref: Ref, owns: Callable[[str], bool]) -> None:
@@ -81,7 +96,7 @@ class ManagedObject:
         self.requested = False  # whether a part of peerd has requested a state
         self.manifest: bytes | None = None  # the requested state; None if the object must not exist
         self.order = 0  # objects with a lower order are written first and deleted last
-        self.turn = USUAL_TURN
+        self.priority = USUAL_PRIORITY
         self.closing: Mapping[str, Any] | None = None  # see `Writer.close_if_refused`
         self.exact = True  # whether to remove fields that other programs add
         self.live: LiveObject | None = None
@@ -186,12 +201,12 @@ class ManagedObject:
 
     @property
     def is_immediate(self) -> bool:
-        return self.turn.urgency is Urgency.IMMEDIATE
+        return self.priority.urgency is Urgency.IMMEDIATE
 
     @property
-    def is_paced(self) -> bool:
+    def is_rate_limited(self) -> bool:
         """Whether the object's rate limit applies. It always does while another program undoes our writes."""
-        return bool(self.edits) or not self.turn.removes
+        return bool(self.edits) or not self.priority.removes
 
     def decode(self, manifest: bytes, live: Mapping[str, Any] | None) -> dict[str, Any]:
         """Decode *manifest* into the form in which the writer applies it to the object *live*.

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterator
 
 from peerd.kube.managed_object import ManagedObject
 from peerd.kube.objects import Ref, SortKey
-from peerd.kube.turns import Turns, Urgency
+from peerd.kube.priorities import RoundRobinQueue, Urgency
 from peerd.model.record import Record
 
 _LANE_WRITES = {False: 32, True: 8}
@@ -40,18 +40,18 @@ class WriteQueue:
     """Queues each object once, and returns it only after its previous write ends. Times are monotonic.
 
     A webhook may take 30 s for every object of one kind. So each kind has one lane for first attempts and one
-    for retries. A slow lane does not delay other lanes. turns.py says which write comes first.
+    for retries. A slow lane does not delay other lanes. priorities.py says which write comes first.
 
     Every change of the queue sets the event `wake`. The writer sets `idle` when nothing is left to do.
     """
 
     def __init__(self) -> None:
-        self._turns: dict[ManagedObject, int] = {}  # the valid heap entry of each queued object
+        self._entries: dict[ManagedObject, int] = {}  # the valid heap entry of each queued object
         self._checks: dict[ManagedObject, int] = {}  # the same for `check_at`
         self._numbers = 0
         self._waiting: list[tuple[float, SortKey, int, ManagedObject]] = []
         self._ready: dict[ManagedObject, _Place] = {}
-        self._lines: dict[_Line, Turns[ManagedObject]] = {}  # the one that was served last is last
+        self._lines: dict[_Line, RoundRobinQueue[ManagedObject]] = {}  # the one that was served last is last
         self._topics: dict[Hashable, dict[_Step, dict[ManagedObject, None]]] = {}
         self._writing: dict[Ref, Lane] = {}
         self._in_lane: Counter[Lane] = Counter()  # the number of running writes in each lane
@@ -62,30 +62,30 @@ class WriteQueue:
 
     @property
     def pending(self) -> int:
-        return len(self._turns)
+        return len(self._entries)
 
     def add(self, item: ManagedObject, now: float, wait: float) -> None:
         """Queue a write that is due in *wait* seconds. It replaces a queued write of the same object."""
         if wait > 0 or self._ready.get(item) != _place(item):  # an object that changes keeps its place
             self.remove(item)
-        turn = self._turns[item] = self._next()
+        entry = self._entries[item] = self._next()
         self.idle.clear()
         if wait > 0:
-            heapq.heappush(self._waiting, (now + wait, item.ref.sort_key, turn, item))
+            heapq.heappush(self._waiting, (now + wait, item.ref.sort_key, entry, item))
         else:
-            self._push_ready(item, turn)
+            self._push_ready(item, entry)
         self.wake.set()
 
     def move(self, item: ManagedObject) -> None:
-        """Call this when the object's `turn` has changed."""
+        """Call this when the object's `priority` has changed."""
         if item in self._ready:
             self._drop_ready(item)
-            self._push_ready(item, self._turns[item])
+            self._push_ready(item, self._entries[item])
 
     def remove(self, item: ManagedObject) -> None:
         if item in self._ready:
             self._drop_ready(item)
-        if self._turns.pop(item, 0):
+        if self._entries.pop(item, 0):
             self.wake.set()
 
     def forget(self, item: ManagedObject) -> None:
@@ -102,7 +102,7 @@ class WriteQueue:
         """Yield the objects whose check is due. If a write is due, make it available to `pop`."""
         while self._waiting and self._waiting[0][0] <= now:
             *_, number, item = heapq.heappop(self._waiting)
-            if number == self._turns.get(item):
+            if number == self._entries.get(item):
                 self._push_ready(item, number)
             elif number == self._checks.get(item):
                 del self._checks[item]
@@ -122,8 +122,8 @@ class WriteQueue:
         line = min(filter(may_begin, self._lines), key=lambda line: line[0], default=None)
         if line is None:
             return None
-        turns = self._lines[line] = self._lines.pop(line)
-        item = turns.advance()
+        queue = self._lines[line] = self._lines.pop(line)
+        item = queue.advance()
         while (earlier := self._before(item)) is not None:
             item = earlier
         lane = self._writing[item.ref] = self._ready[item].line[1]
@@ -133,9 +133,9 @@ class WriteQueue:
 
     def done(self, ref: Ref) -> None:
         self._in_lane[self._writing.pop(ref)] -= 1
-        turn, item = self._deferred.pop(ref, (0, None))
-        if item is not None and self._turns.get(item) == turn:
-            self._push_ready(item, turn)
+        entry, item = self._deferred.pop(ref, (0, None))
+        if item is not None and self._entries.get(item) == entry:
+            self._push_ready(item, entry)
         self.wake.set()
 
     def until_due(self, now: float) -> float | None:
@@ -146,12 +146,14 @@ class WriteQueue:
     def is_ready(self) -> bool:
         return bool(self._ready)
 
-    def _push_ready(self, item: ManagedObject, turn: int) -> None:
+    def _push_ready(self, item: ManagedObject, entry: int) -> None:
         if item.ref in self._writing:
-            self._deferred[item.ref] = turn, item
+            self._deferred[item.ref] = entry, item
             return
         place = self._ready[item] = _place(item)
-        self._lines.setdefault(place.line, Turns()).add(item, item.ref.namespace, item.turn.peer)
+        self._lines.setdefault(place.line, RoundRobinQueue()).add(
+            item, item.ref.namespace, item.priority.peer
+        )
         for topic in place.topics:
             self._topics.setdefault(topic, {}).setdefault(place.step, {})[item] = None
 
@@ -189,9 +191,9 @@ class WriteQueue:
 def _place(item: ManagedObject) -> _Place:
     """First attempts come before retries, and nothing waits for a retry. Deletions go in reverse `order`."""
     is_retry, deletes = item.failures > 0, item.manifest is None
-    room = _LANE_REPORTS if item.turn.urgency is Urgency.REPORT else _LANE_WRITES
+    room = _LANE_REPORTS if item.priority.urgency is Urgency.REPORT else _LANE_WRITES
     lane = Lane(item.ref.resource.plural, is_retry, room[is_retry], item.is_immediate)
-    urgency = item.turn.urgency if item.failures < _PATIENCE else len(Urgency)
-    topics = () if is_retry else dict.fromkeys((item.ref.namespace, topic) for topic in item.turn.topics)
+    urgency = item.priority.urgency if item.failures < _PATIENCE else len(Urgency)
+    topics = () if is_retry else dict.fromkeys((item.ref.namespace, topic) for topic in item.priority.topics)
     step = deletes, -item.order if deletes else item.order
     return _Place(((urgency, is_retry), lane), (step, lane), tuple(topics))

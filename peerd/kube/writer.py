@@ -11,11 +11,11 @@ writer:
 - reverts and reports edits by others, but does not touch an object that someone else created; what another
   replica wrote is no edit
 - retries a failed write and waits longer each time; a slow or failed write delays no other object
-- limits writes per second, in total (`KUBE_WRITES`) and for each object (`OBJECT_WRITES`); turns.py has
+- limits writes per second, in total (`KUBE_WRITES`) and for each object (`OBJECT_WRITES`); priorities.py has
   the exceptions for writes that take an endpoint away
 
-See managed_object.py for the states of one object, write_queue.py for the order of writes, and pace.py for
-the limits.
+See managed_object.py for the states of one object, write_queue.py for the order of writes, and rate_limits.py
+for the limits.
 """
 
 import asyncio
@@ -34,9 +34,9 @@ from peerd.kube.lease import AlwaysAllowed, Permit, while_held
 from peerd.kube.managed_object import ManagedObject, WriterStep, encode
 from peerd.kube.notices import Notice, Notices, Transition
 from peerd.kube.objects import LiveObject, ObjectRequests, Ref, live_object
-from peerd.kube.pace import ObjectLimits, Overload, keep_working
+from peerd.kube.priorities import USUAL_PRIORITY, WritePriority
+from peerd.kube.rate_limits import ObjectLimits, Overload, keep_working
 from peerd.kube.resources import Resource
-from peerd.kube.turns import USUAL_TURN, Turn
 from peerd.kube.write_queue import WriteQueue
 from peerd.limits import KUBE_WRITE_S, KUBE_WRITES, OBJECT_WRITES, hit
 from peerd.model.clock import Clock
@@ -104,7 +104,7 @@ class Writer:
         *,
         order: int = 0,
         exact: bool = True,
-        turn: Turn = USUAL_TURN,
+        priority: WritePriority = USUAL_PRIORITY,
     ) -> None:
         """Request that *ref* matches *manifest*. If *manifest* is None, request that *ref* does not exist.
 
@@ -114,12 +114,12 @@ class Writer:
         written first and deleted last. Use *exact* if peerd generates the whole object. The writer then
         removes fields that others add, except in metadata and status. Without *exact*, the API server may add
         defaults. A status is written only after its object exists. For a status, a *manifest* of None removes
-        only the fields that peerd wrote. *turn* gives the write its place among those that wait.
+        only the fields that peerd wrote. *priority* gives the write its place among those that wait.
         """
         item = self._item(ref)
         encoded = None if manifest is None else encode(manifest)
-        if item.turn != turn:
-            item.turn = turn
+        if item.priority != priority:
+            item.priority = priority
             self._queue.move(item)
         self._follow(item, item.request(encoded, order=order, exact=exact))
         if item.is_immediate and (running := self._running.pop(ref, None)):
@@ -385,14 +385,14 @@ class Writer:
         if self._items.get(item.ref) is not item:
             return  # it was forgotten during its write, and a newer request may have taken its place
         now = self._clock.monotonic()
-        pause = self._object_limits.wait(item.ref, now) if item.is_paced else 0.0
+        pause = self._object_limits.wait(item.ref, now) if item.is_rate_limited else 0.0
         if pause > wait:
             hit(OBJECT_WRITES)
         self._queue.add(item, now, max(wait, pause))
 
     def _count(self, item: ManagedObject) -> None:
         """Charge a write to its object. A removal pays only once, because its retries wait for no token."""
-        if item.is_paced or not item.failures:
+        if item.is_rate_limited or not item.failures:
             self._object_limits.take(item.ref, self._clock.monotonic())
 
     def _item(self, ref: Ref) -> ManagedObject:

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 import msgspec
 import structlog
 
-from peerd.derive.imports.entrances import is_automatic
+from peerd.derive.imports.gateway_addresses import is_automatic
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Lease

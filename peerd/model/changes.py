@@ -70,8 +70,8 @@ class ProbeChange(Record, frozen=True):
     probed: Probed | None
 
 
-class RenewedPartsChange(Record, frozen=True):
-    """A step by which our Envoys renew connections that may be dead. The key is from `Commit.envoy_pools`."""
+class ReconnectChange(Record, frozen=True):
+    """A step by which our Envoys replace connections that may be dead. `key` is from `Commit.envoy_pools`."""
 
     key: tuple[str, str]
     parts: int
@@ -179,7 +179,7 @@ Change = (
     | PeerChange
     | GatewayHistoryChange
     | ProbeChange
-    | RenewedPartsChange
+    | ReconnectChange
     | FailedTunnelsChange
     | AllocationChange
     | TakeoverChange

@@ -11,7 +11,7 @@ class Digest(NamedTuple):
     """Two readings of some policies, with 64 bits each. Clusters agree if they agree in either reading.
 
     `written` is equal for equal files. `meant` is equal for files that have the same effect, each in its own
-    cluster: it has a placeholder for the cluster's trust domain, and only the PeerAuthentication that wins.
+    cluster: it has a variable for the cluster's trust domain, and only the PeerAuthentication that wins.
     """
 
     written: int = 0

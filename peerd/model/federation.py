@@ -17,7 +17,7 @@ from peerd.model.pod_groups import NO_GROUPS, PodGroups
 from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import Record
 from peerd.model.rollout import Rollout
-from peerd.model.routing import ClusterRoute, Effect, Health, Reason
+from peerd.model.routing import ClusterShare, Effect, Health, Reason
 from peerd.model.service_details import Importers
 from peerd.model.steering import Steering
 
@@ -27,8 +27,8 @@ DEFAULT_DOMAIN = "mesh.internal"
 
 HostPort = tuple[str, int]
 
-RENEWAL_PARTS = 4
-"""The number of steps in which Envoys renew their connections to a service."""
+RECONNECT_PARTS = 4
+"""The number of steps in which Envoys replace their connections to a service."""
 
 
 class FederationScope(StrEnum):
@@ -126,7 +126,7 @@ class FederatedService(Record, frozen=True):
     no_global_names: bool = False
     names_unasked: bool = False  # only a rule of the mesh shares it, such as `istio.io/global`
     suspect: bool = False  # the exporter's gateway has failed to reach it lately, so it is worth a probe
-    renewed_parts: int = 0  # each step replaces a part of Envoys' connections (connection_renewals.py)
+    renewed_parts: int = 0  # each step replaces a part of Envoys' connections (reconnects.py)
     no_spreading: bool = False  # its owner has set `spread-requests=false`
     groups: PodGroups = NO_GROUPS  # among which the exporter's gateway can choose
     pods_unready: bool = False  # it has Pods, but none that is ready and that peers can call
@@ -143,8 +143,8 @@ class FederatedService(Record, frozen=True):
         return frozenset[int]().union(*(each.ports for each in self.port_sets)) or self.declared_ports
 
     @property
-    def is_renewing(self) -> bool:
-        return 0 < self.renewed_parts < RENEWAL_PARTS
+    def is_reconnecting(self) -> bool:
+        return 0 < self.renewed_parts < RECONNECT_PARTS
 
     @property
     def may_serve_http(self) -> bool:
@@ -191,7 +191,7 @@ class BackendStatus(Record, frozen=True):
     clusters: str  # as a status lists them
     without_pods: tuple[str, ...] = ()  # the clusters that have no ready Pod of it; at most STATUS_NAMES
     faults: str = ""  # words about the peers that its requests avoid, such as "west does not answer probes"
-    lossy: tuple[ClusterRoute, ...] = ()  # the peers that get requests despite loss; at most STATUS_NAMES
+    lossy: tuple[ClusterShare, ...] = ()  # the peers that get requests despite loss; at most STATUS_NAMES
 
 
 class RouteStatus(Record, frozen=True):
@@ -228,7 +228,7 @@ class FederatedName(Record, frozen=True):
     here: bool = False  # our own endpoints get calls
     called: tuple[str, ...] = ()  # other clusters that get calls, sorted; at most STATUS_NAMES of them
     more_called: int = 0
-    unusual: tuple[ClusterRoute, ...] = ()  # clusters that do not simply serve it; at most STATUS_NAMES
+    unusual: tuple[ClusterShare, ...] = ()  # clusters that do not simply serve it; at most STATUS_NAMES
     effect: Effect = Effect.NONE
     steered_by: str = ""  # the cluster whose annotations decide where calls go
     routes: RouteStatus = RouteStatus()
@@ -248,8 +248,8 @@ class FederatedName(Record, frozen=True):
     def lossy(self) -> dict[str, str]:
         """The link of each cluster that gets calls over a lossy path, also as the backend of a route."""
         own = self.unusual if self.uses_own_endpoints else ()
-        routes = (*own, *(to for backend in self.routes.backends for to in backend.lossy))
-        return {to.cluster: to.peer for to in routes if to.route.is_called_despite_loss}
+        call_shares = (*own, *(to for backend in self.routes.backends for to in backend.lossy))
+        return {to.cluster: to.peer for to in call_shares if to.call_share.is_called_despite_loss}
 
     @property
     def uses_own_endpoints(self) -> bool:

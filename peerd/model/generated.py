@@ -33,8 +33,8 @@ SECOND_PREFIX = f"{GENERATED_PREFIX}peers."
 LOCAL_WEIGHT_PREFIX = f"{GENERATED_PREFIX}local."
 """The name prefix of a WorkloadEntry that gives one of our own Pods a weight."""
 
-DETOUR_PREFIX = f"{GENERATED_PREFIX}-"
-DETOUR_CLASS = "peerd-detour"
+SYNTHETIC_PREFIX = f"{GENERATED_PREFIX}-"
+SYNTHETIC_CLASS = "peerd-detour"
 """No controller knows this class, so none starts a proxy for such a Gateway."""
 
 _MESH_DOMAINS = ("istio.io", "peerd.io")
@@ -75,7 +75,7 @@ def is_derived(kind: str, metadata: Mapping[str, Any]) -> bool:
 
     Links are generated too, but derivation reads them.
     """
-    if kind == "Gateway" and not metadata["name"].startswith(DETOUR_PREFIX):
+    if kind == "Gateway" and not metadata["name"].startswith(SYNTHETIC_PREFIX):
         return False
     return kind in GENERATED_KINDS and is_generated(metadata)
 
@@ -225,7 +225,7 @@ class GeneratedServiceImport(Record, frozen=True):
     same_node: bool = False  # callers only reach endpoints on their own node
 
 
-class DetourGateway(Record, frozen=True):
+class SyntheticWaypoint(Record, frozen=True):
     """Makes istiod take the mirrored Service at `host` for a waypoint."""
 
     namespace: str
@@ -238,5 +238,5 @@ Generated = (
     | SecondServiceEntry
     | GeneratedWorkloadEntry
     | GeneratedServiceImport
-    | DetourGateway
+    | SyntheticWaypoint
 )

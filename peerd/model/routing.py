@@ -118,8 +118,8 @@ class ProbeNote(Record, frozen=True, omit_defaults=True):
     reached: Mapping[str, float] = {}  # by `<replica> <path>`: those that it misses, and that answer here
 
 
-class Renewed(Record, frozen=True, omit_defaults=True):
-    """The counts of renewed connections that stand at their far end (peering/core/connection_renewals.py)."""
+class Reconnected(Record, frozen=True, omit_defaults=True):
+    """The counts of reconnects that stand at their far end (peering/core/reconnects.py)."""
 
     pools: tuple[tuple[str, str], ...] = ()  # as in `Commit.envoy_pools`
     exports: tuple[str, ...] = ()  # `<namespace>/<name>`
@@ -267,7 +267,7 @@ class ReplicaState(StrEnum):
 
 
 class CallShare(Record, frozen=True):
-    """One cluster's part in the calls of one name. It is often named `route`, but is not an HTTPRoute."""
+    """One cluster's part in the calls of one name."""
 
     reason: Reason = Reason.SERVING
     share: int = WHOLE  # of the usual weight of its endpoints; 0: it gets no new connections
@@ -290,7 +290,7 @@ class CallShare(Record, frozen=True):
         return self.share > 0 and self.part != 0 and self.reason not in _IDLE
 
     def without(self, danger: Danger) -> "CallShare":
-        """Return the route if the proxies that a *danger* concerns leave the cluster out."""
+        """Return the share if the proxies that a *danger* concerns leave the cluster out."""
         dangers, left_by = (*self.dangers, danger), self.left_by | danger.proxies
         if left_by is Proxies.ALL:
             return CallShare(Reason.STANDBY, 0, dangers=dangers)
@@ -357,12 +357,12 @@ class CallShare(Record, frozen=True):
 USUAL = CallShare()
 
 
-class ClusterRoute(Record, frozen=True):
-    """A route, with the cluster that it leads to."""
+class ClusterShare(Record, frozen=True):
+    """A `CallShare`, with its cluster."""
 
     cluster: str
     peer: str  # the key of the istio-remote Gateway, or OWN_CLUSTER
-    route: CallShare
+    call_share: CallShare
 
 
 class Affected(Record, frozen=True):
@@ -372,7 +372,7 @@ class Affected(Record, frozen=True):
     failing: int = 0
 
 
-def effect_of(routes: Iterable[ClusterRoute]) -> Effect:
-    """Return the worst effect among the routes of one name."""
-    effects = {each.route.effect for each in routes}
+def effect_of(call_shares: Iterable[ClusterShare]) -> Effect:
+    """Return the worst effect among the shares of one name."""
+    effects = {each.call_share.effect for each in call_shares}
     return next((each for each in (Effect.FAILING, Effect.MOVED) if each in effects), Effect.NONE)

@@ -1,10 +1,10 @@
-"""The one rule for the pace of work that can wait (decision D118).
+"""The one rule for the rate of work that can wait (decision D118).
 
 A fault of one peer may concern every Service. Working on all of them at once takes the CPU time that the
 proxies need, so their probes fail, and that causes more work. Only what ends failing calls is done at once.
-Returns and renewals of connections share this budget.
+Returns and reconnects share this budget.
 
-Each kind of work has a limit in Services a second. That is its pace if no other kind waits.
+Each kind of work has a limit in Services a second. That is its rate if no other kind waits.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -17,8 +17,8 @@ from peerd.limits import SLOW_PROBES_S, Limit, hit
 
 BURST_SECONDS = 5.0
 """Work that needs no more than this time of the budget is done at once. More waits this long at first."""
-_TURN_SECONDS = 2.0  # istiod pushes once for each turn, so few large turns cost less than many small ones
-_MOST_TURNS = 60  # for thousands of Services, the turns are larger
+_BATCH_SECONDS = 2.0  # istiod pushes once for each batch, so few large batches cost less than many small ones
+_MOST_BATCHES = 60  # for thousands of Services, the batches are larger
 
 SlowGateways = Callable[[], frozenset[str]]
 """Returns the links whose gateway answers late. All do if peerd itself is short of CPU time."""
@@ -28,7 +28,7 @@ _Key = TypeVar("_Key")
 
 @dataclass(slots=True)
 class _Waiting:
-    next_turn: float
+    next_batch: float
     most: int = 0  # Services that have waited at the same time
 
 
@@ -68,11 +68,11 @@ class WorkBudget:
             hit(work.limit)
             waiting = self._waiting[work] = _Waiting(now + BURST_SECONDS)
         waiting.most = max(waiting.most, wanted)
-        if now < waiting.next_turn:
+        if now < waiting.next_batch:
             return 0
-        waiting.next_turn = now + _TURN_SECONDS
-        working = sum(now - other.next_turn < _TURN_SECONDS for other in self._waiting.values())
-        granted = min(wanted, ceil(max(rate * _TURN_SECONDS / working, waiting.most / _MOST_TURNS)))
+        waiting.next_batch = now + _BATCH_SECONDS
+        working = sum(now - other.next_batch < _BATCH_SECONDS for other in self._waiting.values())
+        granted = min(wanted, ceil(max(rate * _BATCH_SECONDS / working, waiting.most / _MOST_BATCHES)))
         if granted == wanted:
             del self._waiting[work]
         self.spend(work, granted, now)

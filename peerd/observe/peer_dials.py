@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from peerd.derive.commit import Commit
-from peerd.kube.pace import ObjectLimits
+from peerd.kube.rate_limits import ObjectLimits
 from peerd.limits import PEER_ADDRESSES, PEER_PROBES, hit
 from peerd.model.clock import Clock
 from peerd.model.federation import NetworkGateway, RemotePeer
@@ -47,7 +47,7 @@ class PeerDials:
         self._gateways: dict[ObjectKey, dict[str, NetworkGateway]] = {}
         self._need_gateway: set[str] = set()  # links to peers on our own network
         self._running: dict[ObjectKey, asyncio.Task[dict[str, Any]]] = {}
-        self._pace = ObjectLimits[ObjectKey](1 / PAUSE, BURST)
+        self._rate_limit = ObjectLimits[ObjectKey](1 / PAUSE, BURST)
         self._turns = asyncio.Semaphore(PEER_PROBES.value)
 
     def start(self, tls: TlsSource, resolve: Resolve, resolve_announced: Resolve) -> None:
@@ -90,8 +90,8 @@ class PeerDials:
         return await asyncio.shield(task)
 
     async def _probe(self, row: PeerSnapshot, tls: TlsSource) -> dict[str, Any]:
-        await asyncio.sleep(self._pace.wait(row.key, self._clock.monotonic()))
-        self._pace.take(row.key, self._clock.monotonic())
+        await asyncio.sleep(self._rate_limit.wait(row.key, self._clock.monotonic()))
+        self._rate_limit.take(row.key, self._clock.monotonic())
         if self._turns.locked():
             hit(PEER_PROBES)
         async with self._turns:

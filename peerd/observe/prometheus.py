@@ -46,7 +46,7 @@ class Prometheus:
         now = asyncio.get_running_loop().time()
         if self._request is None and now - self._asked_at >= _FRESH:
             self._asked_at = now
-            self._request = asyncio.create_task(self._renew())
+            self._request = asyncio.create_task(self._refresh())
         if self._request is not None:
             await asyncio.wait((self._request,), timeout=patience)
         return self._last
@@ -54,7 +54,7 @@ class Prometheus:
     async def close(self) -> None:
         await cancel_all(self._request)
 
-    async def _renew(self) -> None:
+    async def _refresh(self) -> None:
         fault = ""
         try:
             body = await self._ask()

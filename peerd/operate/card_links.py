@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from peerd.derive.imports.entrances import hbone_port, xds_port
+from peerd.derive.imports.gateway_addresses import hbone_port, xds_port
 from peerd.model import keys
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.gateway import Gateway

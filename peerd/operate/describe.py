@@ -5,17 +5,17 @@ from contextlib import suppress
 import msgspec
 
 from peerd.derive.gateways.gateway_config import exposed_port
-from peerd.derive.imports.entrances import hbone_port, status_addresses
+from peerd.derive.imports.gateway_addresses import hbone_port, status_addresses
 from peerd.kube.base import ApiError
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
 from peerd.model.identity import parse_spiffe_id
-from peerd.model.kube.gateway import Gateway, entrance_classes
+from peerd.model.kube.gateway import Gateway, east_west_classes
 from peerd.operate import manifests
 from peerd.operate.card import Address, Card, CertificatesCard, ControlPlane, GatewayCard
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
-from peerd.operate.overview import Entrance, GatewayPart, Overview
+from peerd.operate.overview import GatewayPart, Overview, ShownAddress
 from peerd.operate.trees import NAMESPACE, Tree, key_of
 
 _MOST_ADDRESSES = 8
@@ -32,25 +32,25 @@ async def describe(cluster: Cluster, overview: Overview, namespace: str = "") ->
             f'cluster "{overview.cluster}": peerd has no certificate from the CA at {overview.ca_address};'
             " `peerd check --precheck` says why"
         )
-    entrance, option = overview.gateway, cluster.option
-    if namespace != entrance.namespace and (gateway := await _gateway_in(cluster, overview, namespace)):
-        entrance, option = _unannounced(overview, gateway), f"{option} --namespace {namespace}"
+    own_gateway, option = overview.gateway, cluster.option
+    if namespace != own_gateway.namespace and (gateway := await _gateway_in(cluster, overview, namespace)):
+        own_gateway, option = _unannounced(overview, gateway), f"{option} --namespace {namespace}"
     else:
-        gateway = await _gateway_in(cluster, overview, entrance.namespace)
+        gateway = await _gateway_in(cluster, overview, own_gateway.namespace)
     fix = f"run `peerd multicluster expose {option}`"
     if gateway is None:
         raise NotDoneError(f'cluster "{overview.cluster}" has no east-west gateway; {fix}')
     metadata = gateway["metadata"]
     key = f"Gateway {metadata['namespace']}/{metadata['name']}"
-    if not entrance.addresses:
+    if not own_gateway.addresses:
         raise NotDoneError(
             f'cluster "{overview.cluster}": {key} has no address yet; {fix}, which waits for the address'
         )
-    first = entrance.addresses[0]
+    first = own_gateway.addresses[0]
     if not first.control_port:
         raise NotDoneError(f'cluster "{overview.cluster}": {key} has no port for control planes; {fix}')
     ports = first.port, first.control_port
-    addresses = [each for each in entrance.addresses if (each.port, each.control_port) == ports]
+    addresses = [each for each in own_gateway.addresses if (each.port, each.control_port) == ports]
     marks = metadata.get("labels") or {}
     identity = parse_spiffe_id(overview.identity)
     home = None
@@ -65,8 +65,8 @@ async def describe(cluster: Cluster, overview: Overview, namespace: str = "") ->
         zone=marks.get(keys.ZONE, ""),
         control_plane=ControlPlane(identity.namespace, identity.service_account),
         gateway=GatewayCard(
-            namespace=entrance.namespace,
-            service_account=entrance.service_account,
+            namespace=own_gateway.namespace,
+            service_account=own_gateway.service_account,
             service_type=manifests.service_type(gateway) or "loadbalancer",
             addresses=tuple(Address(each.type, each.value) for each in addresses[:_MOST_ADDRESSES]),
             data_port=first.port,
@@ -85,7 +85,7 @@ async def _gateway_in(cluster: Cluster, overview: Overview, namespace: str) -> T
     """Return the cluster's own gateway in *namespace*. One in a tenant's namespace does not count."""
     if not namespace or namespace not in {overview.gateway.namespace, *overview.gateway_namespaces.east_west}:
         return None
-    trees, classes = await cluster.client.list(GATEWAY, namespace), entrance_classes(overview.mode)
+    trees, classes = await cluster.client.list(GATEWAY, namespace), east_west_classes(overview.mode)
     return next((tree for tree in trees if tree["spec"]["gatewayClassName"] in classes), None)
 
 
@@ -98,7 +98,7 @@ def _unannounced(overview: Overview, tree: Tree) -> GatewayPart:
         )
     gateway = msgspec.convert(tree, Gateway)
     addresses = tuple(
-        Entrance(each.type, each.value, each.port, exposed_port(gateway) or 0)
+        ShownAddress(each.type, each.value, each.port, exposed_port(gateway) or 0)
         for each in status_addresses(gateway, hbone_port(gateway))
     )
     return GatewayPart(gateway.metadata.namespace, gateway.service_account, addresses)

@@ -8,7 +8,7 @@ from itertools import chain
 from peerd.kube.resources import GATEWAY, POD
 from peerd.model.gateway_config import BRIDGED_CLUSTERS, SIDECAR_CLUSTERS, STATS_PATH, STATS_PORT
 from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, GATEWAY_NAME
-from peerd.model.kube.gateway import entrance_classes
+from peerd.model.kube.gateway import east_west_classes
 from peerd.operate.apply import owner_of_annotation
 from peerd.operate.control_plane import PageError, read_from_pod
 from peerd.operate.errors import NotDoneError, refusals_of
@@ -52,7 +52,7 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
     own = [
         tree
         for tree in await side.cluster.client.list(GATEWAY)
-        if tree["spec"]["gatewayClassName"] in entrance_classes(side.overview.mode)
+        if tree["spec"]["gatewayClassName"] in east_west_classes(side.overview.mode)
         and tree["metadata"]["namespace"] in trusted
     ]
     if not own:

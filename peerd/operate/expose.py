@@ -162,8 +162,8 @@ async def _addresses(cluster: Cluster, gateway: Tree, *, is_announced: bool) -> 
     if manifests.service_type(gateway) != "nodeport":
         return [each["value"] for each in (gateway.get("status") or {}).get("addresses") or ()]
     if is_announced:
-        entrances = (await read_overview(cluster)).gateway.addresses
-        return [f"{each.value}:{each.port}" for each in entrances]
+        gateway_addresses = (await read_overview(cluster)).gateway.addresses
+        return [f"{each.value}:{each.port}" for each in gateway_addresses]
     service = await cluster.client.get(SERVICE, gateway["metadata"]["namespace"], gateway["metadata"]["name"])
     ports = (each for each in (service["spec"]["ports"] if service else ()) if each["port"] == HBONE_PORT)
     return [f"NODE:{each['nodePort']}, on each node" for each in ports if "nodePort" in each]

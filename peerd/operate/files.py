@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
+from peerd.derive.imports.gateway_addresses import XDS_LISTENER, XDS_PORT
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model import keys
 from peerd.model.documents import write_yaml

@@ -1,6 +1,6 @@
 """What a gateway needs outside peerd's namespace: a Role, a quota, and the first gateway's settings."""
 
-from peerd.derive.imports.entrances import SIDECAR_PORT
+from peerd.derive.imports.gateway_addresses import SIDECAR_PORT
 from peerd.kube.resources import CONFIG_MAP, QUOTA, ROLE, ROLE_BINDING
 from peerd.model.documents import read_settings
 from peerd.model.identity import parse_spiffe_id

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from peerd.derive.imports.entrances import XDS_PORT
+from peerd.derive.imports.gateway_addresses import XDS_PORT
 from peerd.model import forms, keys
 from peerd.model.federation import DataPlaneAddress, Member
 from peerd.model.identity import parse_spiffe_id
@@ -61,7 +61,7 @@ def remote_gateway(name: str, where: str, card: Card, here: Overview, *, pin: bo
             f'the link to cluster "{card.cluster}" cannot be pinned: certificates.issuer in its card'
             " is not the SHA-256 of a CA; make the file again when that cluster's peerd has its certificate"
         )
-    entrance = card.gateway
+    own_gateway = card.gateway
     peer = Member(
         cluster=card.cluster,
         network=card.network,
@@ -70,14 +70,14 @@ def remote_gateway(name: str, where: str, card: Card, here: Overview, *, pin: bo
         service_account=card.control_plane.service_account,
         issuer=card.certificates.issuer if pin else "",
         addresses=tuple(
-            DataPlaneAddress(each.type, each.value, entrance.data_port, entrance.control_port)
-            for each in entrance.addresses
+            DataPlaneAddress(each.type, each.value, own_gateway.data_port, own_gateway.control_port)
+            for each in own_gateway.addresses
         ),
-        gateway_namespace=entrance.namespace,
-        gateway_service_account=entrance.service_account,
+        gateway_namespace=own_gateway.namespace,
+        gateway_service_account=own_gateway.service_account,
     )
     marks = {keys.REGION: card.region, keys.ZONE: card.zone}
-    notes = {PREFERRED_SERVICE_TYPE.name: "nodeport" if entrance.service_type == "nodeport" else ""}
+    notes = {PREFERRED_SERVICE_TYPE.name: "nodeport" if own_gateway.service_type == "nodeport" else ""}
     return link(name, where, peer, parse_spiffe_id(here.identity), marks=marks, notes=notes)
 
 

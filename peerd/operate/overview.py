@@ -37,7 +37,7 @@ class Certificates(Part, frozen=True):
     outdated: tuple[Holder, ...] = ()
 
 
-class Entrance(Part, frozen=True):
+class ShownAddress(Part, frozen=True):
     """One address of a gateway. `port` is for HBONE. `control_port` is for control planes, or 0 if absent."""
 
     type: str
@@ -51,7 +51,7 @@ class GatewayPart(Part, frozen=True):
 
     namespace: str = ""
     service_account: str = ""
-    addresses: tuple[Entrance, ...] = ()
+    addresses: tuple[ShownAddress, ...] = ()
     sidecar_port: int = 0
 
 

@@ -149,7 +149,7 @@ def _order(state: TypeState) -> tuple[int, str]:
 
 
 async def expected_ztunnels(cluster: Cluster, namespaces: frozenset[str]) -> list[str]:
-    """Return all running ztunnels, and a placeholder for each Node that has ambient Pods but no ztunnel."""
+    """Return all running ztunnels, and an entry for each Node that has ambient Pods but no ztunnel."""
     labelled = await cluster.client.list(POD, labels="app=ztunnel")
     pods = [pod for pod in labelled if pod["metadata"]["namespace"] in namespaces and _is_alive(pod)]
     names = [f"{pod['metadata']['name']}.{pod['metadata']['namespace']}" for pod in pods]

@@ -28,7 +28,7 @@ from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.policies import DifferenceProblem, PolicyProblem
 from peerd.model.problems.waypoints import CLOSED_TO_PEERS, WaypointProblem
 from peerd.model.protection import CLOSING_RULES
-from peerd.model.routing import ClusterRoute, Reason
+from peerd.model.routing import ClusterShare, Reason
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, running_replicas
 from peerd.operate.errors import NotDoneError
@@ -99,7 +99,7 @@ class _UpgradedCluster:
             for to in name.clusters
             if _AT_HOME.isdisjoint((to.reason, *to.rules))
         }
-        self._routes: dict[tuple[str, str], ClusterRoute | None] = {}
+        self._call_shares: dict[tuple[str, str], ClusterShare | None] = {}
         self.endpoints: dict[str, Workload | None] = {}
         self._problems: dict[str, Diagnostic | None] = {}
         self.exports: dict[str, FederatedService | None] = {}
@@ -135,9 +135,9 @@ class _UpgradedCluster:
         for each in filter(None, self._problems.values()):
             if each.code in _VERDICTS and (each.object, each.code) not in self._shown:
                 yield each.object, each.field, each.message, each.fix
-        for key, to in self._routes.items():
+        for key, to in self._call_shares.items():
             if to is not None and key in self._called:
-                for danger in (each for each in to.route.keeping_out if each.is_fault):
+                for danger in (each for each in to.call_share.keeping_out if each.is_fault):
                     what = f"{to.cluster} stands by, because {danger.cause}"
                     yield self._called[key], "", what, f"these calls stay at home until {danger.end}"
 
@@ -149,7 +149,7 @@ class _UpgradedCluster:
             self.info = commit.info or self.info
             self.exports.update(commit.exports)
             self.endpoints.update(commit.flat_exports)
-            self._routes.update(commit.routes)
+            self._call_shares.update(commit.call_shares)
             self._problems.update(commit.diagnostics)
 
 

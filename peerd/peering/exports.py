@@ -19,8 +19,8 @@ from peerd.model.resource import (
     Resource,
     ResourceChange,
 )
-from peerd.peering.core.connection_renewals import ConnectionRenewals, RenewalCounts
 from peerd.peering.core.messages import DIGEST_NAME, Sync, SyncState, encode_sync, parse_offer
+from peerd.peering.core.reconnects import ReconnectCounts, Reconnects
 from peerd.peering.core.resources import (
     PEER_INFO_NAME,
     encode_federated_service,
@@ -212,38 +212,38 @@ def encode_workload(workload: Workload | None) -> Resource | None:
 class ExportAnnouncer:
     """Calls *announce* with changed services: at once, or after they are steady (core/steady.py).
 
-    It also announces each step by which peers renew their connections (core/connection_renewals.py).
+    It also announces each step by which peers replace their connections (core/reconnects.py).
     """
 
     def __init__(
-        self, announce: Callable[[Iterable[ExportChange]], None], clock: Clock, counts: RenewalCounts[str]
+        self, announce: Callable[[Iterable[ExportChange]], None], clock: Clock, counts: ReconnectCounts[str]
     ) -> None:
         self._announce = announce
         self._clock = clock
         self._steady = SteadyExports()
-        self._renewals = ConnectionRenewals(counts)
+        self._reconnects = Reconnects(counts)
         self._timer: asyncio.TimerHandle | None = None
         self._closed = False
 
     def put(
         self,
         changes: Iterable[ExportChange],
-        renewals: Iterable[str] = (),
+        reconnects: Iterable[str] = (),
         stopping: Iterable[tuple[str, int]] = (),
     ) -> None:
-        """*renewals* and *stopping* are those of a `Commit`. They cannot wait for the budget."""
+        """*reconnects* and *stopping* are those of a `Commit`. They cannot wait for the budget."""
         if not self._closed:
             now = self._clock.monotonic()
-            urgent = self._renewals.put(self._steady.put(changes, now))
-            self._renewals.begin(renewals, now, is_urgent=True)
+            urgent = self._reconnects.put(self._steady.put(changes, now))
+            self._reconnects.begin(reconnects, now, is_urgent=True)
             for name, seconds in stopping:
-                self._renewals.leave_stopping_pod(name, seconds, now)
+                self._reconnects.leave_stopping_pod(name, seconds, now)
             self._send(urgent)
 
-    def renew(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:
-        """Renew the connections to all services, or to *only* some. Return their number."""
-        names = only or self._renewals.http_services()
-        self._renewals.begin(names, self._clock.monotonic() + delay, is_urgent=is_urgent)
+    def reconnect(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:
+        """Replace the connections to all services, or to *only* some. Return their number."""
+        names = only or self._reconnects.http_services()
+        self._reconnects.begin(names, self._clock.monotonic() + delay, is_urgent=is_urgent)
         self.put(())
         return len(names)
 
@@ -259,11 +259,13 @@ class ExportAnnouncer:
         if changes:
             self._announce(changes)
         self._stop_timer()
-        if times := [due for due in (self._steady.next_due(), self._renewals.next_due()) if due is not None]:
+        if times := [
+            due for due in (self._steady.next_due(), self._reconnects.next_due()) if due is not None
+        ]:
             wait = max(0.0, min(times) - self._clock.monotonic())
             self._timer = asyncio.get_running_loop().call_later(wait, self._send_due)
 
     def _send_due(self) -> None:
         now = self._clock.monotonic()
-        latest = dict(self._renewals.put(self._steady.due(now)) + self._renewals.due(now))
+        latest = dict(self._reconnects.put(self._steady.due(now)) + self._reconnects.due(now))
         self._send(list(latest.items()))

@@ -86,7 +86,7 @@ class ReplicaAgreement:
             self._questions[path] = asked
 
     def _apply(self, notes: Mapping[str, ProbeNote], now: float) -> None:
-        """Tell the prober which paths the others confirm, and renew the questions whose answers grow old."""
+        """Tell the prober which paths the others confirm, and repeat the questions whose answers grow old."""
         before, self._confirmed = self._confirmed, set()
         answered, helpers = [], {}
         for path, asked in self._questions.items():

@@ -14,7 +14,7 @@ from peerd.model.routing import ProbedService
 from peerd.peering.targets import Resolve
 from peerd.probes.base import Probe, ProbeError, identity_problem
 from peerd.probes.handshakes import find_failure
-from peerd.probes.pace import check
+from peerd.probes.rate_limits import check
 from peerd.probes.services import Group, Target
 
 SECONDS = 4.5

@@ -108,7 +108,7 @@ class FailedTunnels:
         except OSError as error:
             pod.missed += 1
             if pod.missed == _MISSED_ROUNDS:
-                fix = "let peerd reach this port; until then, peers probe all our services in turns"
+                fix = "let peerd reach this port; until then, peers probe all our services, one after another"
                 _warn(ip, str(error) or "no answer", fix)
             return
         before = failures if pod.failures is None else pod.failures  # the first counts may be days old

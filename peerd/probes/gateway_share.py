@@ -5,7 +5,7 @@ account for the whole gateway, a namespace with crashing Pods would keep all oth
 namespace owes its own attempts, and the share pays off all debts evenly.
 
 Debts can take minutes, and a repaired service must not wait for them. So a service that has lost its calls
-still gets a *recheck* of one attempt, at the pace of the share, or at half of that while they fail.
+still gets a *recheck* of one attempt, at the rate of the share, or at half of that while they fail.
 """
 
 from math import inf

@@ -17,12 +17,12 @@ from peerd.model.clock import Clock
 from peerd.probes.base import GatewayConnection
 from peerd.probes.checks import NO_ANSWER
 from peerd.probes.gateway_checks import GatewayChecks
-from peerd.probes.pace import Rate, check
+from peerd.probes.rate_limits import Rate, check
 
 _PING_SECONDS = 2.0
 _SILENT_SECONDS = 4.0  # TCP repeats a ping four times meanwhile
 _LAG_SECONDS = 6.0  # after a slow check, one worker or replica may lag this long behind the others
-_PATIENT_SECONDS = 60.0  # a renewal waits this long for a lossy or slow path, where new connections fail too
+_PATIENT_SECONDS = 60.0  # a reconnect waits so long for a lossy or slow path, where new connections fail too
 
 
 class _Ping(NamedTuple):
@@ -117,7 +117,7 @@ class HeldConnections:
                 answers += 1
                 answered(answers)
                 await asyncio.sleep(_PING_SECONDS)
-                await self._pings.turn()
+                await self._pings.acquire()
                 ping = _Ping(connection, asyncio.create_task(connection.ping()))
             is_silent = failure == NO_ANSWER and answers > 0
         finally:
@@ -129,7 +129,7 @@ class HeldConnections:
             await asyncio.sleep(_SILENT_SECONDS)
 
     async def _dial(self, enter: Callable[[], Awaitable[GatewayConnection]]) -> GatewayConnection | None:
-        await self._dials.turn()
+        await self._dials.acquire()
         try:
             async with asyncio.timeout(_SILENT_SECONDS):
                 return await enter()

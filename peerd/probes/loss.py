@@ -17,7 +17,7 @@ from peerd.limits import MEASURED_PATHS
 from peerd.model.clock import Clock
 from peerd.model.routing import PathQuality
 from peerd.probes.base import SynCount
-from peerd.probes.pace import Rate
+from peerd.probes.rate_limits import Rate
 from peerd.transport.tasks import is_set_within
 
 CLEAN_SECONDS = 60.0
@@ -169,7 +169,7 @@ class LossMeter:
                 loss.changed.clear()
                 if not await is_set_within(loss.changed, wait):
                     break
-            await (self._routine if loss.is_resting(now()) else self._urgent).turn()
+            await (self._routine if loss.is_resting(now()) else self._urgent).acquire()
             if loss.may_be_cut:
                 await _look_for_life(loss, count_syns)
             else:

@@ -26,7 +26,7 @@ from peerd.probes.gateway_checks import GatewayChecks
 from peerd.probes.handshakes import find_failure
 from peerd.probes.held_connections import HeldConnections
 from peerd.probes.loss import LossMeter
-from peerd.probes.pace import DirectChecks, Rate, Tasks, check, check_or_knock
+from peerd.probes.rate_limits import DirectChecks, Rate, Tasks, check, check_or_knock
 from peerd.probes.reserves import ReserveSearch
 from peerd.probes.results import Address, LinkResults
 from peerd.probes.workloads import WorkloadProber
@@ -189,7 +189,7 @@ class Prober:
             self._changed(key)
 
         while link.needs_search:
-            await ReserveSearch(link, self._clock, self._direct.turn, self._answers_once, follow).run()
+            await ReserveSearch(link, self._clock, self._direct.acquire, self._answers_once, follow).run()
         self._tasks.finish(link)
 
     async def _answers_once(self, gateway: NetworkGateway) -> bool:
@@ -229,7 +229,7 @@ class Prober:
             if address.records and not is_name:
                 return
             await asyncio.sleep(LOOKUP_SECONDS)
-            await self._lookups.turn()
+            await self._lookups.acquire()
 
     async def _follow_ip(self, key: ObjectKey, address: Address, ip: str) -> None:
         checks, port = address.records[ip], address.gateway.address.hbone_mtls_port

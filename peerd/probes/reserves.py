@@ -27,14 +27,14 @@ class ReserveSearch:
     """The search of one *link*.
 
     Args:
-        turn: waits until the bound on probes allows another check.
+        acquire: waits until the bound on probes allows another check.
         answers: checks an address once.
         follow: starts the regular probes of an address, or with None ends them.
     """
 
     link: LinkResults
     clock: Clock
-    turn: Callable[[], Awaitable[object]]
+    acquire: Callable[[], Awaitable[object]]
     answers: Callable[[NetworkGateway], Awaitable[bool]]
     follow: Callable[[str, NetworkGateway | None], None]
 
@@ -46,7 +46,7 @@ class ReserveSearch:
                     await asyncio.sleep(_IDLE)
                     continue
                 self.link.tried_at[text] = self.clock.monotonic()
-                await self.turn()
+                await self.acquire()
                 checks.create_task(self._check(text))
                 await asyncio.sleep(_STEP)
 

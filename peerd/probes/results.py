@@ -178,7 +178,7 @@ class LinkResults:
             group.checks.health is not None and group.checks.since <= time for group in self.groups.values()
         )
 
-    def entrances(self) -> list[tuple[str, int, str]]:
+    def gateway_addresses(self) -> list[tuple[str, int, str]]:
         """Return the IP address, port and identity of each gateway address that is in use and answers."""
         return [
             (ip, address.gateway.address.hbone_mtls_port, str(address.gateway.identity))
@@ -259,7 +259,9 @@ class LinkResults:
 
     def _is_blind(self, group: Group) -> bool:
         """Return whether only other replicas can probe the services of a group."""
-        lacks_gateway = any(to.is_confirmed for to in self.addresses.values()) and not self.entrances()
+        lacks_gateway = (
+            any(to.is_confirmed for to in self.addresses.values()) and not self.gateway_addresses()
+        )
         return group.kind.name in self._confirmed or (lacks_gateway and not group.kind.is_direct)
 
     def _health(self, group: Group) -> Health | None:

@@ -35,7 +35,7 @@ from peerd.probes.attempts import Dialling, WorkloadCheck
 from peerd.probes.base import TUNNEL_REFUSED, Probe
 from peerd.probes.checks import Checks
 from peerd.probes.gateway_share import ATTEMPTS, GatewayShare
-from peerd.probes.pace import DirectChecks, Rate, Tasks
+from peerd.probes.rate_limits import DirectChecks, Rate, Tasks
 from peerd.probes.results import LinkResults
 from peerd.probes.services import NEW_SECONDS, FairQueue, Group, Target
 
@@ -87,7 +87,7 @@ class WorkloadProber:
                 probe,
                 self._clock,
                 resolve_announced,
-                lambda key: self._results(key).entrances(),
+                lambda key: self._results(key).gateway_addresses(),
                 budget,
                 free,
             )
@@ -205,17 +205,17 @@ class WorkloadProber:
     async def _follow_through_gateway(self, group: Group) -> None:
         refused = 0
         while True:
-            if not self._results(group.link).entrances():
+            if not self._results(group.link).gateway_addresses():
                 # Among many links, no gateway gets a new result sooner.
                 await asyncio.sleep(max(_GATEWAY_FIRST, len(self._links) / PROBED_ADDRESSES.value))
                 continue
-            began = await self._group_rate.turn()
+            began = await self._group_rate.acquire()
             check = WorkloadCheck(self._for_groups, group, group.candidates(began))
             is_slow = self._results(group.link).is_slow(began)
             attempts = min(_attempts(group), _WHILE_SLOW) if is_slow else _attempts(group)
             failure = await check.run(1 if refused >= _PATIENCE else attempts)
             group.seconds = self._clock.monotonic() - began
-            if failure and not self._results(group.link).entrances():
+            if failure and not self._results(group.link).gateway_addresses():
                 continue  # the gateway's own checks have explained it
             if not failure or (check.is_conclusive and refused < _PATIENCE):
                 self._note(group, failure, began)
@@ -274,7 +274,7 @@ class WorkloadProber:
             busy_since = self._clock.monotonic()
             while any(queues):
                 await asyncio.sleep(self._for_services.budget.wait(self._clock.monotonic(), 2 * ATTEMPTS))
-                now = await rate.turn()
+                now = await rate.acquire()
                 if now - busy_since > SERVICE_SECONDS:
                     hit(PROBED_SERVICES)
                 if sum(now - began < 1 for began in self._running.values()) < _AT_ONCE:
@@ -307,7 +307,7 @@ class WorkloadProber:
         if now < link.share.checked_at + pause:
             hit(GATEWAY_PROBES)
             return False
-        return bool(link.entrances())
+        return bool(link.gateway_addresses())
 
     def _has_room(self, queue: FairQueue, group: Group, target: Target) -> bool:
         if group.kind.is_direct or not group.checks.answers:

@@ -19,7 +19,7 @@ from peerd.kube.base import CONFLICT, TOO_MANY_REQUESTS, ApiError, ApiUnreachabl
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit, while_held
 from peerd.kube.notices import NoticeKind, Transition
-from peerd.kube.pace import ObjectLimits, keep_working
+from peerd.kube.rate_limits import ObjectLimits, keep_working
 from peerd.kube.resources import EVENT, SERVICE, Resource
 from peerd.limits import EVENTS, EVENTS_PER_OBJECT, EVENTS_WAITING, hit
 from peerd.model.clock import Clock

@@ -15,10 +15,10 @@ class Dependents:
         self,
         wanted: Mapping[str, Generated],
         live: Mapping[str, Facts],
-        detours: Mapping[str, GeneratedServiceEntry],
+        synthetic: Mapping[str, GeneratedServiceEntry],
         remote_names: Container[str],
     ) -> None:
-        self._wanted, self._live, self._detours, self._remote_names = wanted, live, detours, remote_names
+        self._wanted, self._live, self._synthetic, self._remote_names = wanted, live, synthetic, remote_names
 
     def weighted_service(self, key: str) -> str:
         """Return the Service in which a wanted entry gives a local Pod its weight, or ""."""
@@ -30,7 +30,7 @@ class Dependents:
         labelled: dict[tuple[str, tuple[str, str]], set[str]] = {}
         found, weighted = [], {}
         for key in keys:
-            record = self._detours.get(key) or self._wanted.get(key) or self._live.get(key)
+            record = self._synthetic.get(key) or self._wanted.get(key) or self._live.get(key)
             if isinstance(record, GeneratedServiceEntry):
                 found.append((record, key))
             elif service := self.weighted_service(key):
@@ -38,7 +38,7 @@ class Dependents:
             elif isinstance(record, GeneratedWorkloadEntry | Facts):
                 for label in record.labels:
                     labelled.setdefault((ref_of(key).namespace, label), set()).add(key)
-        for entry in self._detours.values() if labelled else ():
+        for entry in self._synthetic.values() if labelled else ():
             # The second selector applies once we have no ready Pod.
             for selector in filter(None, (entry.selector, private_selector(entry.hosts[0]))):
                 matches = (labelled.get((entry.namespace, label), set()) for label in selector)

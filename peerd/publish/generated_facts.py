@@ -3,8 +3,8 @@
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
-from peerd.kube.turns import Turn, Urgency
-from peerd.model.generated import DETOUR_PREFIX, LOCAL_WEIGHT_PREFIX, GeneratedServiceEntry
+from peerd.kube.priorities import Urgency, WritePriority
+from peerd.model.generated import LOCAL_WEIGHT_PREFIX, SYNTHETIC_PREFIX, GeneratedServiceEntry
 from peerd.model.keys import (
     AUTO_ALLOCATE,
     ENTRY_CLUSTER,
@@ -64,8 +64,8 @@ class Facts(Record, frozen=True):
 
     def _is_wider(self, entry: GeneratedServiceEntry) -> bool:
         waypoint = dict(entry.labels).get(USE_WAYPOINT, "none")
-        has_detour = any(name.startswith(DETOUR_PREFIX) for name in (waypoint, self.waypoint))
-        return not entry.ports or (waypoint not in {"none", self.waypoint} and not has_detour)
+        has_synthetic_waypoint = any(name.startswith(SYNTHETIC_PREFIX) for name in (waypoint, self.waypoint))
+        return not entry.ports or (waypoint not in {"none", self.waypoint} and not has_synthetic_waypoint)
 
 
 def facts_of(tree: Mapping[str, Any]) -> Facts:
@@ -89,21 +89,23 @@ def facts_of(tree: Mapping[str, Any]) -> Facts:
     )
 
 
-def turn_of(key: str, live: Facts | None, wanted: Facts | None, peer: str) -> Turn:
+def priority_of(key: str, live: Facts | None, wanted: Facts | None, peer: str) -> WritePriority:
     """Return the place of a write among those that wait."""
     is_endpoint, is_local = key.startswith("WorkloadEntry/"), f"/{LOCAL_WEIGHT_PREFIX}" in key
     if is_local and wanted is None:
-        return Turn(Urgency.IMMEDIATE, topics=(), removes=True)
+        return WritePriority(Urgency.IMMEDIATE, topics=(), removes=True)
     topics = () if wanted is None else wanted.topics
     if live is None or not (is_endpoint or key.startswith("ServiceEntry/")):
-        return Turn(Urgency.USUAL, peer, topics)
+        return WritePriority(Urgency.USUAL, peer, topics)
     is_harmful = wanted is None or live.is_harmful(wanted)
     removes = is_endpoint and (wanted is None or set(wanted.labels) < set(live.labels))
     if is_local or (is_endpoint and not is_harmful and topics == live.topics):
         topics = ()  # no deletion needs to wait for the new weight of another endpoint
     elif topics != live.topics:
         topics += live.topics
-    return Turn(Urgency.HARMFUL if is_harmful else Urgency.USUAL, peer or live.cluster, topics, removes)
+    return WritePriority(
+        Urgency.HARMFUL if is_harmful else Urgency.USUAL, peer or live.cluster, topics, removes
+    )
 
 
 def keep(spec: dict[str, Any], live: Facts) -> None:

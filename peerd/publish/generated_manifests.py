@@ -13,11 +13,10 @@ from peerd.model.address import AppProtocol
 from peerd.model.changes import WrittenWeightChange
 from peerd.model.federation import FederatedPort, Takeover
 from peerd.model.generated import (
-    DETOUR_CLASS,
     GENERATED_PREFIX,
     GENERATED_VALUE,
     LOCAL_WEIGHT_PREFIX,
-    DetourGateway,
+    SYNTHETIC_CLASS,
     Generated,
     GeneratedPort,
     GeneratedServiceEntry,
@@ -25,6 +24,7 @@ from peerd.model.generated import (
     GeneratedWorkloadEntry,
     Outside,
     SecondServiceEntry,
+    SyntheticWaypoint,
     argo_cd_annotations,
 )
 from peerd.model.keys import (
@@ -79,12 +79,12 @@ def manifest(generated: Generated, takeover: Takeover | None = None, clusters: s
         return _service_entry(generated.entry, None, "")
     if isinstance(generated, GeneratedServiceImport):
         return _service_import(generated)
-    if isinstance(generated, DetourGateway):
-        return _detour_gateway(generated)
+    if isinstance(generated, SyntheticWaypoint):
+        return _synthetic_waypoint(generated)
     return _workload_entry(generated)
 
 
-def detour_status(gateway: DetourGateway) -> dict[str, Any]:
+def synthetic_waypoint_status(gateway: SyntheticWaypoint) -> dict[str, Any]:
     text = "peerd leads a global name to other networks by this Gateway; it needs no proxy"
     conditions = [true(kind, kind, text) for kind in ("Accepted", "Programmed")]
     return {
@@ -187,9 +187,9 @@ def _workload_entry(entry: GeneratedWorkloadEntry) -> dict[str, Any]:
     return {"metadata": metadata, "spec": _nonempty(spec)}
 
 
-def _detour_gateway(gateway: DetourGateway) -> dict[str, Any]:
+def _synthetic_waypoint(gateway: SyntheticWaypoint) -> dict[str, Any]:
     listener = {"name": "mesh", "port": HBONE_PORT, "protocol": "HBONE"}
-    spec = {"gatewayClassName": DETOUR_CLASS, "listeners": [listener]}
+    spec = {"gatewayClassName": SYNTHETIC_CLASS, "listeners": [listener]}
     return {"metadata": _metadata(gateway, (), {}), "spec": spec}
 
 
@@ -220,7 +220,7 @@ def _import_port(port: FederatedPort) -> dict[str, Any]:
 
 
 def _metadata(
-    generated: GeneratedServiceEntry | GeneratedWorkloadEntry | GeneratedServiceImport | DetourGateway,
+    generated: GeneratedServiceEntry | GeneratedWorkloadEntry | GeneratedServiceImport | SyntheticWaypoint,
     labels: Iterable[tuple[str, str]],
     annotations: dict[str, str],
 ) -> dict[str, Any]:

@@ -20,10 +20,10 @@ from typing import Any
 import msgspec
 
 from peerd.derive.commit import Commit
-from peerd.derive.names.generated_names import detour_name
+from peerd.derive.names.generated_names import synthetic_waypoint_name
 from peerd.kube.objects import LiveObject, Ref
+from peerd.kube.priorities import WritePriority
 from peerd.kube.resources import GATEWAY, SERVICE_ENTRY, SERVICE_IMPORT
-from peerd.kube.turns import Turn
 from peerd.kube.writer import Writer
 from peerd.limits import GENERATED_BYTES, hit
 from peerd.model.changes import GeneratedChange
@@ -32,23 +32,23 @@ from peerd.model.federation import FederatedName, Takeover
 from peerd.model.generated import (
     LOCAL_WEIGHT_PREFIX,
     SECOND_PREFIX,
-    DetourGateway,
     Generated,
     GeneratedServiceEntry,
     GeneratedServiceImport,
     GeneratedWorkloadEntry,
+    SyntheticWaypoint,
 )
 from peerd.model.problems.process import ProcessProblem
 from peerd.publish.entry_addresses import EntryAddresses
 from peerd.publish.generated_dependents import Dependents
-from peerd.publish.generated_facts import Facts, facts_of, keep, turn_of
+from peerd.publish.generated_facts import Facts, facts_of, keep, priority_of
 from peerd.publish.generated_manifests import (
     RESOURCES,
-    detour_status,
     import_status,
     manifest,
     order_of,
     ref_of,
+    synthetic_waypoint_status,
 )
 from peerd.publish.generated_quota import Quota
 from peerd.publish.second_entries import SecondEntries
@@ -83,12 +83,12 @@ class GeneratedObjects:
         self._may_import = False
         self._imports = 0  # how many are wanted
         self._avoided: frozenset[str] = frozenset()
-        self._detours: dict[str, GeneratedServiceEntry] = {}  # by the key that the entry's detour would have
+        self._synthetic: dict[str, GeneratedServiceEntry] = {}  # by the key of the entry's synthetic waypoint
         self._quota = Quota()
         self._addresses = EntryAddresses(system_namespace)
         self._second = SecondEntries(self._wanted, self._live)
         self._spares = SpareEntries(self._wanted, self._live)
-        self.dependents = Dependents(self._wanted, self._live, self._detours, self._names)
+        self.dependents = Dependents(self._wanted, self._live, self._synthetic, self._names)
 
     # -- what is wanted ----------------------------------------------------------------------------------
 
@@ -104,8 +104,8 @@ class GeneratedObjects:
             )
             if isinstance(previous, GeneratedServiceEntry):
                 self._service_entries[previous.service].discard(key)
-                if self._detours.get(_detour_key(previous)) is previous:
-                    del self._detours[_detour_key(previous)]
+                if self._synthetic.get(_synthetic_waypoint_key(previous)) is previous:
+                    del self._synthetic[_synthetic_waypoint_key(previous)]
             if generated is None:
                 self._quota.remove(key)
                 if key not in self._live:
@@ -115,7 +115,7 @@ class GeneratedObjects:
                 self._ever_wanted.add(key)
             if isinstance(generated, GeneratedServiceEntry):
                 self._service_entries.setdefault(generated.service, set()).add(key)
-                self._detours[_detour_key(generated)] = generated
+                self._synthetic[_synthetic_waypoint_key(generated)] = generated
             self._spares.follow(key)
         for key, generated in changed.items():
             self._request(key)
@@ -295,7 +295,7 @@ class GeneratedObjects:
             generated = self._second.to_write(key)
         if generated is None:
             if live is None or is_second or not self._may_be_wanted(key, live.gateway):
-                self._writer.ensure(ref, None, order=order_of(ref), turn=self._turn(key, None))
+                self._writer.ensure(ref, None, order=order_of(ref), priority=self._priority(key, None))
             return
         if not self._quota.admit(key, self._causes(key, generated), exists=live is not None):
             return
@@ -320,7 +320,9 @@ class GeneratedObjects:
             self._too_large[key] = size
             return
         exact = ref.resource is not GATEWAY  # the API server adds defaults to it
-        self._writer.ensure(ref, tree, order=order_of(ref), exact=exact, turn=self._turn(key, facts_of(tree)))
+        self._writer.ensure(
+            ref, tree, order=order_of(ref), exact=exact, priority=self._priority(key, facts_of(tree))
+        )
         self._request_status(key)
 
     def _causes(self, key: str, generated: Generated) -> Sequence[str]:
@@ -329,12 +331,12 @@ class GeneratedObjects:
             return (generated.cluster,)
         if isinstance(generated, GeneratedServiceImport):
             return generated.clusters
-        entry = generated if isinstance(generated, GeneratedServiceEntry) else self._detours.get(key)
+        entry = generated if isinstance(generated, GeneratedServiceEntry) else self._synthetic.get(key)
         name = None if entry is None else self._names.get(entry.name_key)
         return () if name is None else name.clusters
 
-    def _turn(self, key: str, wanted: Facts | None) -> Turn:
-        return turn_of(key, self._live.get(key), wanted, self._quota.cluster_of(key))
+    def _priority(self, key: str, wanted: Facts | None) -> WritePriority:
+        return priority_of(key, self._live.get(key), wanted, self._quota.cluster_of(key))
 
     def _has_closed_name(self, service: str) -> bool:
         """Return whether any name of a service is closed.
@@ -351,15 +353,15 @@ class GeneratedObjects:
                 self._writer.ensure(_status(ref), None)
         elif self._started and not self._silent and isinstance(generated, GeneratedServiceImport):
             self._write_status(key, import_status(generated), exact=True)
-        elif self._started and isinstance(generated, DetourGateway):
-            self._write_status(key, detour_status(generated), exact=True)
+        elif self._started and isinstance(generated, SyntheticWaypoint):
+            self._write_status(key, synthetic_waypoint_status(generated), exact=True)
 
     def _write_status(self, key: str, status: dict[str, Any], *, exact: bool) -> None:
         ref = _status(ref_of(key))
         self._with_status.add(key)
         meta = {"namespace": ref.namespace, "name": ref.name}
-        turn = Turn(peer=self._quota.cluster_of(key), topics=())
-        self._writer.ensure(ref, {"metadata": meta, "status": status}, exact=exact, turn=turn)
+        priority = WritePriority(peer=self._quota.cluster_of(key), topics=())
+        self._writer.ensure(ref, {"metadata": meta, "status": status}, exact=exact, priority=priority)
 
     def _may_be_wanted(self, key: str, gateway: str) -> bool:
         if f"/{LOCAL_WEIGHT_PREFIX}" in key:
@@ -374,8 +376,8 @@ def _status(ref: Ref) -> Ref:
     return msgspec.structs.replace(ref, subresource="status")
 
 
-def _detour_key(entry: GeneratedServiceEntry) -> str:
-    return f"{GATEWAY.kind}/{entry.namespace}/{detour_name(entry.hosts[0])}"
+def _synthetic_waypoint_key(entry: GeneratedServiceEntry) -> str:
+    return f"{GATEWAY.kind}/{entry.namespace}/{synthetic_waypoint_name(entry.hosts[0])}"
 
 
 def _clusters(name: FederatedName | None) -> str:

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any
 
-from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
+from peerd.derive.imports.gateway_addresses import XDS_LISTENER, XDS_PORT
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model import keys
 from peerd.model.federation import Member

@@ -13,11 +13,11 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from peerd.derive.imports.entrances import recorded_entrances
+from peerd.derive.imports.gateway_addresses import recorded_gateway_addresses
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.kube.objects import LiveObject, Ref
+from peerd.kube.priorities import Urgency, WritePriority
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_EXPORT
-from peerd.kube.turns import Turn, Urgency
 from peerd.kube.writer import Writer
 from peerd.limits import PROMPT_STATUSES
 from peerd.model.call_status import Loss
@@ -31,8 +31,8 @@ from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.service_details import Importers
 from peerd.publish.admitted_clusters import Admitted, ImporterLists
-from peerd.publish.link_holds import LinkHolds
-from peerd.publish.service_holds import ServiceHolds
+from peerd.publish.link_debounce import LinkDebounce
+from peerd.publish.service_debounce import ServiceDebounce
 from peerd.publish.status_queue import Place, StatusQueue
 from peerd.status import gateway_conditions as gateways
 from peerd.status.call_watch import CallWatch
@@ -54,7 +54,7 @@ PEERD_CONDITIONS = frozenset(
 """Condition types that only peerd writes. After a restart, they show which statuses peerd wrote."""
 
 # The status of a Gateway is more than a report: istiod, peers and a new peerd act on it.
-_OF_GATEWAY, _REPORT = Turn(topics=()), Turn(Urgency.REPORT, topics=())
+_OF_GATEWAY, _REPORT = WritePriority(topics=()), WritePriority(Urgency.REPORT, topics=())
 _GATEWAYS_AT_ONCE = 10  # the writer cannot write them faster, and thousands would stop peerd for a second
 _SERVICES_AT_ONCE = 100  # global ones; the others have no status to compute
 
@@ -105,7 +105,7 @@ class StatusPublisher:
         self._changed_gateways: dict[Place, None] = {}
         self._published: set[Ref] = set()
         self._queue = StatusQueue()
-        self._holds, self._links = ServiceHolds(may_be_lossy), LinkHolds(peer)
+        self._debounce, self._links = ServiceDebounce(may_be_lossy), LinkDebounce(peer)
 
     # -- what is known -----------------------------------------------------------------------------------
 
@@ -123,13 +123,13 @@ class StatusPublisher:
             return
         self._objects[kind].pop(key, None)
         self._queue.remove(Place(kind, key))
-        self._holds.note_written(Place(kind, key))
+        self._debounce.note_written(Place(kind, key))
         self._count(key)
         if kind == "Service":
             self._mark_export(key)
         if kind == "Gateway":
             self._links.forget(key)
-            self._holds.note_path(str(key), None, self._clock.monotonic())
+            self._debounce.note_path(str(key), None, self._clock.monotonic())
         if ref in self._published:
             self._published.discard(ref)
             self._writer.observe(ref, None)
@@ -139,7 +139,7 @@ class StatusPublisher:
         changed: dict[str, dict[str, FederatedName]] = {}  # all names of each Service
 
         def names_of(service: str) -> dict[str, FederatedName]:
-            return changed.setdefault(service, dict(self._holds.names(service)))
+            return changed.setdefault(service, dict(self._debounce.names(service)))
 
         for key, derived in self.calls.update(changes, self._clock.time()):
             service = self._services.get(key)
@@ -151,9 +151,9 @@ class StatusPublisher:
                 self._services[key], names_of(name.service)[key] = name.service, name
         now = None if self._started is None else self._clock.monotonic()
         for service, names in changed.items():
-            if names != self._holds.names(service):
+            if names != self._debounce.names(service):
                 self._mark_name(f"Service/{service}")
-            self._holds.note_names(service, names, now)
+            self._debounce.note_names(service, names, now)
             self._count(ObjectKey.parse(service))
 
     def update_admitted(self, admitted: Admitted) -> None:
@@ -171,7 +171,7 @@ class StatusPublisher:
         return asked and self._importers.whole(asked)
 
     def _asked_importers(self, key: str) -> Importers | None:
-        return next((name.importers for name in self._holds.names(key).values() if name.importers), None)
+        return next((name.importers for name in self._debounce.names(key).values() if name.importers), None)
 
     def _written(self, service: str) -> tuple[StatusCondition, ...]:
         value = self._objects["Service"].get(ObjectKey.parse(service))
@@ -179,7 +179,7 @@ class StatusPublisher:
 
     def _count(self, service: ObjectKey) -> None:
         """Keep `_exported` and `_with_peers` up to date for one Service."""
-        names = self._holds.names(str(service)) if service in self._objects["Service"] else {}
+        names = self._debounce.names(str(service)) if service in self._objects["Service"] else {}
         has_peers = any(name.others for name in names.values())
         (self._with_peers.add if has_peers else self._with_peers.discard)(service)
         if any(name.own for name in names.values()):
@@ -202,13 +202,13 @@ class StatusPublisher:
     def current(self, key: str) -> tuple[str, tuple[Condition, ...]]:
         """Return the kind of an object of `shared`, and the conditions that it would get now."""
         if self._is_entry(key):
-            names = [msgspec.structs.replace(each, own=True) for each in self._holds.names(key).values()]
+            names = [msgspec.structs.replace(each, own=True) for each in self._debounce.names(key).values()]
             return "ServiceEntry", service_conditions(self._cluster, names, ())
         value = self._objects["Service"].get(ObjectKey.parse(key))
         return "Service", () if value is None else self._service(value, self._clock.monotonic())
 
     def _is_entry(self, key: str) -> bool:
-        return any(name.importers and not name.own for name in self._holds.names(key).values())
+        return any(name.importers and not name.own for name in self._debounce.names(key).values())
 
     @property
     def is_large_mesh(self) -> bool:
@@ -217,7 +217,7 @@ class StatusPublisher:
 
     def link_tells_move(self, service: str) -> bool:
         """Whether moved calls need no Event, because in a large mesh the link tells of a fault or drain."""
-        names = self._holds.names(service).values()
+        names = self._debounce.names(service).values()
         return self.is_large_mesh and all(
             loss is not Loss.PODS for name in names for _, loss in name.losses or ()
         )
@@ -256,7 +256,7 @@ class StatusPublisher:
     @property
     def pending(self) -> int:
         """An estimate of how many statuses still wait here, before they go to the writer."""
-        return max(self._holds.firsts, self._queue.late)
+        return max(self._debounce.firsts, self._queue.late)
 
     def flush(self) -> bool:
         """Pass the statuses that are due to the writer. Return whether changes wait for the next call."""
@@ -272,7 +272,7 @@ class StatusPublisher:
         room = _SERVICES_AT_ONCE
         while self._changed and room:
             place, _ = self._changed.popitem(last=False)
-            room -= bool(self._holds.names(str(place.key)))
+            room -= bool(self._debounce.names(str(place.key)))
             self._review(place, now)
         for place in self._queue.take(now):
             value = self._objects[place.kind][place.key]
@@ -283,7 +283,7 @@ class StatusPublisher:
         """Write the newest status of an object, or let it wait."""
         value = self._objects[place.kind].get(place.key)
         if value is None:
-            self._holds.note_written(place)  # a name needs no Service here
+            self._debounce.note_written(place)  # a name needs no Service here
             return
         if isinstance(value, Gateway | GatewayClass):
             self._queue.remove(place)  # a link's conditions wait one by one, in `_remote_status`
@@ -299,32 +299,32 @@ class StatusPublisher:
             self._queue.remove(place)  # it follows its Service
             return
         else:
-            due, pace = self._holds.due(place, old, new, now, is_large=self.is_large_mesh)
+            due, rate_limit = self._debounce.due(place, old, new, now, is_large=self.is_large_mesh)
             if due > now:
-                self._queue.hold(place, due)
-            if due > now or not self._queue.admits(place, pace, now):
+                self._queue.delay(place, due)
+            if due > now or not self._queue.admits(place, rate_limit, now):
                 return
         self._write(place, value, status, now)
 
     def _write(self, place: Place, value: KubeObject, status: dict[str, Any] | None, now: float) -> None:
         ref, key = _ref(*place), place.key
-        self._holds.note_written(place)
+        self._debounce.note_written(place)
         if place.kind == "Service":
             self._mark_export(key)
-            if (until := self._holds.new_until(str(key))) > now:
-                self._queue.hold(place, until)
+            if (until := self._debounce.new_until(str(key))) > now:
+                self._queue.delay(place, until)
         if ref not in self._published:
             if status is None and not any(each.type in PEERD_CONDITIONS for each in _conditions(value)):
                 return
             self._writer.observe(ref, _live_object(value))
-        turn = _OF_GATEWAY if isinstance(value, Gateway | GatewayClass) else _REPORT
+        priority = _OF_GATEWAY if isinstance(value, Gateway | GatewayClass) else _REPORT
         if status is None:
             self._published.discard(ref)
-            self._writer.ensure(ref, None, turn=turn)
+            self._writer.ensure(ref, None, priority=priority)
         else:
             self._published.add(ref)
             meta = {"name": key.name} | ({"namespace": key.namespace} if key.namespace else {})
-            self._writer.ensure(ref, {"metadata": meta, "status": status}, turn=turn)
+            self._writer.ensure(ref, {"metadata": meta, "status": status}, priority=priority)
 
     def _status(self, value: KubeObject, now: float) -> dict[str, Any] | None:
         if isinstance(value, Gateway):
@@ -343,13 +343,13 @@ class StatusPublisher:
 
     def _service(self, value: KubeObject, now: float) -> tuple[Condition, ...]:
         name = str(value.key)
-        names = [self.calls.with_moves_of_backends(each) for each in self._holds.names(name).values()]
+        names = [self.calls.with_moves_of_backends(each) for each in self._debounce.names(name).values()]
         if isinstance(value, ServiceExport):
             problems = self._diagnostics.get(f"ServiceExport/{name}", {}).values()
             return export_conditions(self._cluster, names, problems)
         external = isinstance(value, Service) and value.spec.type == "ExternalName"
         problems = self._diagnostics.get(f"Service/{name}", {}).values()
-        is_new = now < self._holds.new_until(name)
+        is_new = now < self._debounce.new_until(name)
         asked = self._asked_importers(name)
         importers = asked and self._importers.first(asked)
         return service_conditions(
@@ -358,17 +358,17 @@ class StatusPublisher:
 
     def _remote_status(self, gateway: Gateway, now: float) -> dict[str, Any]:
         key, peer, path = gateway.key, self._peer(gateway.key), self._path(gateway.key)
-        self._holds.note_path(str(key), path.path, now)
+        self._debounce.note_path(str(key), path.path, now)
         diagnostics = tuple(self._diagnostics.get(f"Gateway/{key}", {}).values())
         conditions = gateways.remote_conditions(
             gateway, peer, path, diagnostics, peering=self._settings.peering
         )
         held = [self._links.shown(gateway, condition, now) for condition in conditions]
-        self._queue.hold(Place("Gateway", key), min((until for _, until in held), default=inf))
+        self._queue.delay(Place("Gateway", key), min((until for _, until in held), default=inf))
         present = [condition for condition, _ in held if condition is not None]
         # Just after its start, peerd may write this status before it dials the peer. In that case, keep the
         # gateway addresses that the status already records, because other replicas still need them.
-        record = recorded_entrances(gateway) if peer is None else peer.record
+        record = recorded_gateway_addresses(gateway) if peer is None else peer.record
         return gateways.remote_status(gateway, present, with_istiod=self._with_istiod, record=record)
 
     def _mark(self, kind: str, key: ObjectKey) -> None:

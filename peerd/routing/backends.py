@@ -116,7 +116,7 @@ class Backends:
             # Sidecars with HBONE arrive too. They are not announced, because other networks cannot call them.
             pods = min(arrived, announced) if to.service.port_sets else arrived
         backend = by_health(to, pods, is_blocked=is_blocked)
-        mismatch = self._pod_policies.mismatch(ctx, to, without_stand_in(key))
+        mismatch = self._pod_policies.mismatch(ctx, to, without_failover(key))
         verdict, reason = self._verdict(ctx, to, key, mismatch, sidecars=sidecars)
         if mismatch.danger:
             backend = shared(backend._replace(dangers=(mismatch.danger,)))
@@ -144,7 +144,7 @@ class Backends:
     def _why_closed(self, ctx: Context, to: Import, key: str, *, sidecars: bool) -> Reason | None:
         if to.is_closed(key):
             return to.service.why_closed(key.partition("/")[2])
-        if to.service.protection.routed_hosts and to.lacks_route(without_stand_in(key)):
+        if to.service.protection.routed_hosts and to.lacks_route(without_failover(key)):
             return Reason.NO_ENDPOINTS
         refusal = to.origin.admission.envoy_to_envoy if sidecars else to.refusal
         if refusal or to.health is Health.NO_ADDRESS:
@@ -191,19 +191,19 @@ def _pool(rank: Rank, keeps: int, verdict: Verdict, kinds: frozenset[tuple[Proxi
     return Backend(link, rank=rank, keeps=keeps, verdict=verdict, dangers=dangers)
 
 
-def stand_in_key(key: str) -> str:
-    """Return the resource name of a hostname's stand-in: the Service that leads to the peers' waypoints.
+def failover_key(key: str) -> str:
+    """Return the resource name of a hostname's failover waypoint, a Service for the peers' waypoints.
 
     No user's name can be the same, because hostnames have no underscore.
     """
     return key.replace("/", "/_waypoints.", 1)
 
 
-def without_stand_in(key: str) -> str:
-    """Return the resource name of the hostname that a stand-in belongs to. Other names stay as they are."""
+def without_failover(key: str) -> str:
+    """Return the resource name of the hostname that a failover waypoint belongs to. Others stay the same."""
     return key.replace("/_waypoints.", "/", 1)
 
 
-def is_stand_in(key: str) -> bool:
-    """Return whether a resource name is that of a stand-in, the Service that leads to peers' waypoints."""
+def is_failover_waypoint(key: str) -> bool:
+    """Return whether a resource name is that of a failover waypoint."""
     return "/_" in key

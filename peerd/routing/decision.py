@@ -24,9 +24,9 @@ from peerd.model.address import Mode, ServicePorts
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.record import Record, shared
-from peerd.model.routing import OWN_CLUSTER, USUAL, WHOLE, CallShare, ClusterRoute, Effect, Reason
+from peerd.model.routing import OWN_CLUSTER, USUAL, WHOLE, CallShare, ClusterShare, Effect, Reason
 from peerd.model.steering import Steering
-from peerd.routing.backends import Backends, ImportKey, NamedBackends, stand_in_key
+from peerd.routing.backends import Backends, ImportKey, NamedBackends, failover_key
 from peerd.routing.facts import RoutingFacts
 from peerd.routing.own_pods import OwnPods
 from peerd.routing.port_plans import PortPlan, PortPlans
@@ -36,8 +36,8 @@ from peerd.routing.steering_plan import SteeringPlan, plan_of
 from peerd.routing.steering_policies import SteeringPolicy
 from peerd.routing.traffic_distribution import Preferences
 
-_Routes = Mapping[str, ClusterRoute]  # of one import, by `<namespace>/<host>`
-Division = tuple[list[Backend], list[PortShares], dict[str, CallShare]]  # the routes are by link
+_CallShares = Mapping[str, ClusterShare]  # of one import, by `<namespace>/<host>`
+Division = tuple[list[Backend], list[PortShares], dict[str, CallShare]]  # the shares are by link
 _Pools = frozenset[tuple[Backend, int]]
 
 
@@ -46,7 +46,7 @@ class Decision(Record, frozen=True):
 
     service: str  # `<namespace>/<name>`
     backends: Sequence[Backend]
-    routes: dict[str, CallShare]  # by link
+    call_shares: dict[str, CallShare]  # by link
     by_port: Sequence[PortShares]  # the main port comes first
     plan: SteeringPlan | None
 
@@ -56,7 +56,7 @@ class Decision(Record, frozen=True):
 
 
 class Routing(OwnPods, ABC):
-    """Keeps the `routes` of each import that does not simply serve its hostnames.
+    """Keeps the `call_shares` of each import that does not simply serve its hostnames.
 
     `decisions` has the hostnames whose clusters are compared one by one, and `plans` the steered ones among
     them. Each mode has a subclass, for what its proxies can follow.
@@ -87,65 +87,68 @@ class Routing(OwnPods, ABC):
         joined = names.names, steering, self.ports.table
         self.decisions = engine.derive_many("decisions", compared, self._decide, joined=joined)
         self.plans = engine.derive("plans of steered names", self.decisions, lambda _c, _k, to: to.plan)
-        decided = engine.derive_many("decided routes", self.decisions, _by_import)
-        self._decided = engine.index("decided routes by import", decided, lambda key, _route: (key[:2],))
-        self._in_pools = engine.memo("routes among pools", self._route_among_pools)
-        self.routes: Collection[ImportKey, _Routes] = engine.derive(
-            "routes of imports",
-            engine.union("imports that may have unusual routes", unusual, self._decided),
-            self._routes,
+        decided = engine.derive_many("decided shares", self.decisions, _by_import)
+        self._decided = engine.index("decided shares by import", decided, lambda key, _call_share: (key[:2],))
+        self._in_pools = engine.memo("shares among pools", self._share_among_pools)
+        self.call_shares: Collection[ImportKey, _CallShares] = engine.derive(
+            "shares of imports",
+            engine.union("imports that may have unusual shares", unusual, self._decided),
+            self._call_shares,
             joined=(names.imports, self._decided),
         )
         self.diagnostics = engine.derive_many("steering that has no effect", steering, self._check)
 
-    def route(self, ctx: Context, imported: Import, key: str) -> CallShare:
+    def call_share(self, ctx: Context, imported: Import, key: str) -> CallShare:
         """Return a peer's share of the calls of the hostname *key*, and the reason."""
-        routes = ctx.get(self.routes, (imported.origin.peer, imported.service.resource_name))
-        return routes[key].route if routes and key in routes else USUAL
+        call_shares = ctx.get(self.call_shares, (imported.origin.peer, imported.service.resource_name))
+        return call_shares[key].call_share if call_shares and key in call_shares else USUAL
 
     def called(self, ctx: Context, names: list[ServicePorts]) -> list[ServicePorts]:
-        """Return those *names* and ports that an import's endpoints serve. The caller must join `routes`."""
-        if (routes := ctx.same(self.routes)) is None:
+        """Return the *names* and ports that an import's endpoints serve. Callers must join `call_shares`."""
+        if (call_shares := ctx.same(self.call_shares)) is None:
             return names
-        found = ((name, routes[name.service].route if name.service in routes else USUAL) for name in names)
+        found = (
+            (name, call_shares[name.service].call_share if name.service in call_shares else USUAL)
+            for name in names
+        )
         return [with_ports(name, to.only_ports) if to.only_ports else name for name, to in found if to.share]
 
     def min_ready(self, ctx: Context, key: str) -> int:
         policy = ctx.get(self._steering, key)
         return policy.steering.min_ready if policy else 0
 
-    def _routes(self, ctx: Context, _key: ImportKey, _unusual: object) -> _Routes | None:
+    def _call_shares(self, ctx: Context, _key: ImportKey, _unusual: object) -> _CallShares | None:
         imported, pairs = ctx.same(self._names.imports), ctx.same(self._decided)
-        decided, routes = dict(pairs or ()), {}
+        decided, call_shares = dict(pairs or ()), {}
         if imported is None:
             return None
         for key, backend in ctx.same(self.backends.table) or ():
-            route = decided.get(key) or self._pooled_route(ctx, imported, key, backend)
+            call_share = decided.get(key) or self._pooled_share(ctx, imported, key, backend)
             if imported.is_last_resort:
-                route = _to_routed_pods(imported, route)
-            if route != USUAL:
-                routes[key] = shared(ClusterRoute(backend.cluster, backend.link, route))
-        return routes or None
+                call_share = _to_routed_pods(imported, call_share)
+            if call_share != USUAL:
+                call_shares[key] = shared(ClusterShare(backend.cluster, backend.link, call_share))
+        return call_shares or None
 
-    def _pooled_route(self, ctx: Context, imported: Import, key: str, backend: Backend) -> CallShare:
+    def _pooled_share(self, ctx: Context, imported: Import, key: str, backend: Backend) -> CallShare:
         if backend.simply_serves:
             return USUAL
         kind = _kind_of(backend)
         if key == imported.key and not ctx.get(self._names.shared, key):
-            return _route_among(kind, frozenset(), 0)  # one dependency for each name of a failing peer
+            return _share_among(kind, frozenset(), 0)  # one dependency for each name of a failing peer
         return ctx.ask(self._in_pools, (imported.service.resource_name, key, kind))
 
-    def _route_among_pools(self, ctx: Context, place: tuple[str, str, Backend]) -> CallShare:
+    def _share_among_pools(self, ctx: Context, place: tuple[str, str, Backend]) -> CallShare:
         service, key, kind = place
         pools = ctx.get(self.backends.pools, key) or frozenset()
-        return _route_among(kind, pools, self.local_pods(ctx, service, key))
+        return _share_among(kind, pools, self.local_pods(ctx, service, key))
 
     def _own_backend(self, ctx: Context, name: GlobalName) -> list[Backend]:
         pods = self.local_pods(ctx, f"{name.namespace}/{name.name}", name.key)
         return [Backend(OWN_CLUSTER, self._cluster, pods)] if pods else []
 
     def _decide(self, ctx: Context, key: str, _compared: object) -> dict[str, Decision]:
-        """Return the decision of a hostname by its key, and that of its stand-in if our waypoint is down."""
+        """Return the decision of a hostname by its key, and that of its failover waypoint if ours is down."""
         name = ctx.same(self._names.names)
         if name is None or not name.peers:
             return {}
@@ -154,32 +157,36 @@ class Routing(OwnPods, ABC):
         policy, behind = ctx.same(self._steering), {to.origin.peer for to in imports if not to.is_direct}
 
         def decide(backends: list[Backend], steering: Steering, ports: PortPlan | None) -> Decision:
-            backends, by_port, routes = self._divide(backends, steering, ports)
+            backends, by_port, call_shares = self._divide(backends, steering, ports)
             main = replace(by_port[0].shares, weighted=any(to.weighted for _, to in by_port))
             plan = (
                 plan_of(policy, backends, main, behind) if policy and self._has_plan(main, steering) else None
             )
-            return Decision(service, backends, routes, by_port, plan)
+            return Decision(service, backends, call_shares, by_port, plan)
 
         peers = [locate(backend, to) for to in imports if (backend := self.backends.get(ctx, to, key))]
         if not self.skips_waypoint(ctx, service, key):
             return {key: decide(self._own_backend(ctx, name) + peers, steering, ctx.same(self.ports.table))}
-        stand_in, usual = stand_in_key(key), decide(peers, NO_STEERING, ctx.same(self.ports.table))
+        failover, usual = failover_key(key), decide(peers, NO_STEERING, ctx.same(self.ports.table))
         guarded = (to for to in imports if to.replaces_waypoint and not to.is_closed(key))
-        other = decide([locate(self.backends.of(ctx, to, stand_in), to) for to in guarded], steering, None)
+        other = decide([locate(self.backends.of(ctx, to, failover), to) for to in guarded], steering, None)
         if other.plan is not None:
             usual = replace(
-                other, routes=usual.routes | {link: to.route for link, to in other.plan.routes.items()}
+                other,
+                call_shares=usual.call_shares
+                | {link: to.call_share for link, to in other.plan.call_shares.items()},
             )
             usual = replace(usual, backends=peers)
-        return {key: usual, stand_in: other}
+        return {key: usual, failover: other}
 
     def _divide(self, backends: list[Backend], steering: Steering, ports: PortPlan | None) -> Division:
         """Return the same shares for all ports."""
         backends = list(map(ports.backend, backends)) if ports else backends
         result = shares_of_proxies(backends, steering)
-        routes = {link: ports.route(link, to) if ports else to for link, to in result.routes.items()}
-        return backends, [PortShares(frozenset(), result)], routes
+        call_shares = {
+            link: ports.call_share(link, to) if ports else to for link, to in result.call_shares.items()
+        }
+        return backends, [PortShares(frozenset(), result)], call_shares
 
     def _has_plan(self, main: Shares, _steering: Steering) -> bool:
         return main.is_steered
@@ -220,35 +227,35 @@ def _partly_drained(named: NamedBackends) -> list[str]:
 
 @lru_cache(maxsize=1 << 13)
 def _kind_of(to: Backend) -> Backend:
-    """Return what decides a backend's route among the pools, which have its Pods."""
+    """Return what decides a backend's share among the pools, which have its Pods."""
     return to._replace(link="peer", cluster="", pods=0)
 
 
 @lru_cache(maxsize=1 << 12)
-def _route_among(kind: Backend, pools: _Pools, own_pods: int) -> CallShare:
+def _share_among(kind: Backend, pools: _Pools, own_pods: int) -> CallShare:
     others = [pool._replace(pods=pods) for pool, pods in pools]
-    return shares_of_proxies([Backend(OWN_CLUSTER, pods=own_pods), *others, kind]).routes[kind.link]
+    return shares_of_proxies([Backend(OWN_CLUSTER, pods=own_pods), *others, kind]).call_shares[kind.link]
 
 
 def _by_import(
     _ctx: Context, key: str, decision: Decision
 ) -> dict[tuple[str, str, str], tuple[str, CallShare]]:
-    """Return the routes that the peers would not find among the pools, by link, service and hostname."""
+    """Return the shares that the peers would not find among the pools, by link, service and hostname."""
     return {
-        (to.link, decision.service, key): (key, route)
+        (to.link, decision.service, key): (key, call_share)
         for to in decision.backends
-        if to.link and ((route := decision.routes[to.link]) != USUAL or not to.simply_serves)
+        if to.link and ((call_share := decision.call_shares[to.link]) != USUAL or not to.simply_serves)
     }
 
 
-def _to_routed_pods(imported: Import, route: CallShare) -> CallShare:
+def _to_routed_pods(imported: Import, call_share: CallShare) -> CallShare:
     """Correct the reason of a peer that has no Pod of the service, but routes it to other Pods."""
-    if not (route.share or route.last):
+    if not (call_share.share or call_share.last):
         return CallShare(Reason.NO_ENDPOINTS, 0)
-    is_in_part = imported.service.protection.routed_in_part and route.reason is not Reason.NO_ENDPOINTS
-    if is_in_part and route.share and route.effect is Effect.NONE:
-        return replace(route, reason=Reason.PARTLY_ROUTED, last=True)
-    return route
+    is_in_part = imported.service.protection.routed_in_part and call_share.reason is not Reason.NO_ENDPOINTS
+    if is_in_part and call_share.share and call_share.effect is Effect.NONE:
+        return replace(call_share, reason=Reason.PARTLY_ROUTED, last=True)
+    return call_share
 
 
 def _stays_on_node(info: ServiceInfo) -> bool:

@@ -14,8 +14,8 @@ import msgspec
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.imported_services import Import, import_key
-from peerd.derive.imports.narrow_imports import narrow_keys
 from peerd.derive.imports.network_gateways import gateway_workload
+from peerd.derive.imports.per_pod_imports import per_pod_keys
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.problems import keyed
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
@@ -42,7 +42,7 @@ class _FlatService(Record, frozen=True):
     names: tuple[ServicePorts, ...]  # the local Services whose calls go to the endpoints now
     required: tuple[frozenset[int], ...]  # for each of the `names`, the ports that an endpoint must have
     locality: Locality  # of the Gateway
-    narrow: dict[str, tuple[str, str]] | None  # the keys of its narrow names, as `narrow_keys` returns them
+    per_pod: dict[str, tuple[str, str]] | None  # the result of `per_pod_keys`
 
 
 class FlatEndpoints:
@@ -70,7 +70,7 @@ class FlatEndpoints:
         # All endpoints of a name come or go in one batch. Otherwise, a few of them could receive nearly all
         # requests for a moment.
         self._services = engine.derive(
-            "services on our network", imports, self._service, joined=(routing.routes,)
+            "services on our network", imports, self._service, joined=(routing.call_shares,)
         )
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
         candidates = engine.derive(
@@ -113,7 +113,7 @@ class FlatEndpoints:
             names=tuple(names),
             required=tuple(self._required_ports(ctx, imported, name) for name in names),
             locality=origin.locality,
-            narrow=narrow_keys(imported) or None,
+            per_pod=per_pod_keys(imported) or None,
         )
 
     def _required_ports(self, ctx: Context, imported: Import, name: ServicePorts) -> frozenset[int]:
@@ -145,9 +145,9 @@ class FlatEndpoints:
         if not served:
             return None
         served += [
-            (narrow, entry)
+            (per_pod, entry)
             for service, entry in served
-            for narrow in self._narrow_services(ctx, service, workload.name)
+            for per_pod in self._per_pod_services(ctx, service, workload.name)
         ]
         # An endpoint that gets no calls stays, but serves no Service (see `remote_workloads`).
         used = [(each, entry) for each, entry in served if each.names]
@@ -192,9 +192,9 @@ class FlatEndpoints:
         service = ctx.get(self._services, import_key(peer, entry.service))
         return service if service is not None and service.key == entry.service else None
 
-    def _narrow_services(self, ctx: Context, whole: _FlatService, pod: str) -> list[_FlatService]:
+    def _per_pod_services(self, ctx: Context, whole: _FlatService, pod: str) -> list[_FlatService]:
         """Return the per-cluster and per-Pod names of the service *whole* that *pod* serves too."""
-        keys = whole.narrow or {}
+        keys = whole.per_pod or {}
         found = (ctx.get(self._services, keys[name]) for name in ("", pod) if name in keys)
         return [service for service in found if service is not None]
 

@@ -16,9 +16,9 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.policies import DifferenceProblem
 from peerd.model.problems.waypoints import WaypointProblem, despite_equal_waypoints
 from peerd.model.protection import RequestPart, grant_for
-from peerd.model.routing import ClusterRoute, Reason
+from peerd.model.routing import ClusterShare, Reason
 
-_Routes = Mapping[str, ClusterRoute]  # of one import, by `<namespace>/<host>`
+_CallShares = Mapping[str, ClusterShare]  # of one import, by `<namespace>/<host>`
 
 _CHANGES = {
     RequestPart.CALLER: "hides the caller",
@@ -39,10 +39,12 @@ class PolicyConflicts:
         names: GlobalServices,
         grants: Collection[str, tuple[int, ...]] | None,
         pod_policies: PodPolicies,
-        routes: Collection[tuple[str, str], _Routes],
+        call_shares: Collection[tuple[str, str], _CallShares],
     ) -> None:
         self._names, self._grants, self._pod_policies = names, grants, pod_policies
-        closed = engine.filter("imports that lack a policy", (routes,), lambda to: any(_closed_names(to)))
+        closed = engine.filter(
+            "imports that lack a policy", (call_shares,), lambda to: any(_closed_names(to))
+        )
         mismatches = engine.derive("policies that they lack", closed, self._mismatch, joined=(names.offers,))
         by_service = engine.index("these peers by service", mismatches, lambda key, _mismatch: key[1:])
         self.diagnostics = engine.union(
@@ -52,10 +54,12 @@ class PolicyConflicts:
             engine.derive_many("problems of policies on Pods", by_service, _of_pods),
         )
 
-    def _mismatch(self, ctx: Context, _key: tuple[str, str], routes: _Routes) -> tuple[str, Mismatch] | None:
+    def _mismatch(
+        self, ctx: Context, _key: tuple[str, str], call_shares: _CallShares
+    ) -> tuple[str, Mismatch] | None:
         """Return a peer that gets no calls, because its Pods lack a policy of ours."""
         to = ctx.same(self._names.offers)
-        for key in _closed_names(routes):
+        for key in _closed_names(call_shares):
             if to is not None and (mismatch := self._pod_policies.mismatch(ctx, to, key)).policies:
                 return to.origin.cluster, mismatch
         return None
@@ -145,8 +149,8 @@ class PolicyConflicts:
             yield WaypointProblem.PeerChangesRequests(own.info.where, ATTACHED_FIELD, *_describe(hidden))
 
 
-def _closed_names(routes: _Routes) -> Iterator[str]:
-    return (key for key, to in routes.items() if to.route.reason is Reason.LACKS_POLICY)
+def _closed_names(call_shares: _CallShares) -> Iterator[str]:
+    return (key for key, to in call_shares.items() if to.call_share.reason is Reason.LACKS_POLICY)
 
 
 def _of_pods(_ctx: Context, _service: str, peers: tuple[tuple[str, Mismatch], ...]) -> dict[str, Diagnostic]:

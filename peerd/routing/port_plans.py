@@ -77,11 +77,11 @@ class PortPlan(Record, frozen=True):
             return to._replace(dangers=(*to.dangers, self.dangers[to.link]))
         return to if to.link or self.has_all_here else to._replace(verdict=Verdict.AVOIDED)
 
-    def route(self, link: str, route: CallShare) -> CallShare:
+    def call_share(self, link: str, call_share: CallShare) -> CallShare:
         """Take a peer without the main port from the proxies that cannot choose by port."""
-        if link not in self.replaced or link not in self.dangers or not route.share:
-            return route
-        return route.without(self.dangers[link])
+        if link not in self.replaced or link not in self.dangers or not call_share.share:
+            return call_share
+        return call_share.without(self.dangers[link])
 
 
 class PortPlans(ABC):

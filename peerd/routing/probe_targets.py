@@ -6,7 +6,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.model.address import TunnelProtocol, Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.federation import SUSPECTS_CAPABILITY, UNREAD_CAPABILITY, Freshness, PeerView, count_healthy
@@ -73,7 +73,7 @@ class ProbeTargets:
         """Return the host, ports and identities by which to probe a peer's service; None for no probe."""
         service = imported.service
         # A bridge ends the inner TLS in the gateway, and any further step would reach the application.
-        if is_narrow(key[1]) or imported.refusal or imported.bridged is Way.TO_SIDECARS:
+        if is_per_pod_or_cluster(key[1]) or imported.refusal or imported.bridged is Way.TO_SIDECARS:
             return None
         is_shared = ctx.same(self._taken_over) is not None or ctx.get(self._shared, imported.key) is not None
         if imported.is_direct:

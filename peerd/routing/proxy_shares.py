@@ -28,13 +28,13 @@ def shares_of_proxies(backends: Sequence[Backend], steering: Steering = NO_STEER
     ztunnels, envoys = seen_by(Proxies.ZTUNNELS), seen_by(Proxies.ENVOYS)
     if ztunnels.weighted or envoys.weighted:
         return seen_by(Proxies.ALL)  # there is one set of weights for all proxies
-    routes = dict(ztunnels.routes)
-    for link, other in envoys.routes.items():
-        if other.share and not routes[link].share:
-            routes[link] = replace(other, left_by=Proxies.ZTUNNELS)
-        elif routes[link].share and not other.share:
-            routes[link] = replace(routes[link], left_by=Proxies.ENVOYS)
-    return replace(ztunnels, routes=routes)
+    call_shares = dict(ztunnels.call_shares)
+    for link, other in envoys.call_shares.items():
+        if other.share and not call_shares[link].share:
+            call_shares[link] = replace(other, left_by=Proxies.ZTUNNELS)
+        elif call_shares[link].share and not other.share:
+            call_shares[link] = replace(call_shares[link], left_by=Proxies.ENVOYS)
+    return replace(ztunnels, call_shares=call_shares)
 
 
 def _with_verdict(to: Backend, proxies: Proxies) -> Backend:

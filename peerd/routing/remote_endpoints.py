@@ -36,7 +36,7 @@ from peerd.model.record import shared
 from peerd.model.routing import USUAL, CallShare
 from peerd.routing.decision import Routing, with_ports
 from peerd.routing.traffic_distribution import fill_locality
-from peerd.routing.waypoint_failover import StandIns
+from peerd.routing.waypoint_failover import FailoverWaypoints
 
 
 def split(capacity: int, gateways: int, before: int = 0) -> tuple[int, ...]:
@@ -50,16 +50,16 @@ def split(capacity: int, gateways: int, before: int = 0) -> tuple[int, ...]:
 
 
 def weighted_localities(
-    capacities: tuple[Capacity, ...], route: CallShare = USUAL, scale: int = 1
+    capacities: tuple[Capacity, ...], call_share: CallShare = USUAL, scale: int = 1
 ) -> Iterator[tuple[Capacity, int, int]]:
-    """Yield each locality of a peer, its weight under *route*, and the sum of the weights before it.
+    """Yield each locality of a peer, its weight under *call_share*, and the sum of the weights before it.
 
     Only the sum is rounded.
     """
     pods = before = 0
     for capacity in merge_localities(capacities, PLACES.value):
         pods += capacity.healthy
-        weight = route.weight(pods * scale) - before
+        weight = call_share.weight(pods * scale) - before
         yield capacity, weight, before
         before += weight
 
@@ -104,15 +104,15 @@ def remote_workloads(
     suffix = "" if port_set is None or imported.main_port in port_set.ports else str(min(port_set.ports))
     workloads: dict[str, Workload] = {}
     for capacity, weight, before in weighted_localities((port_set or imported.service).capacity):
-        entrances = [gateway for gateway in by_address.values() if gateway.network == capacity.network]
-        if not capacity.healthy or not entrances:
+        in_network = [gateway for gateway in by_address.values() if gateway.network == capacity.network]
+        if not capacity.healthy or not in_network:
             continue
         locality = shared(fill_locality(capacity.locality, imported.origin.locality))
         is_flat = capacity.network == own_network
         network = shared(f"{own_network}/{imported.origin.cluster}") if is_flat else capacity.network
-        used = healthiest(entrances)
+        used = healthiest(in_network)
         shares = dict(zip(used, split(weight, len(used), before), strict=True))
-        for gateway in entrances:
+        for gateway in in_network:
             uid = remote_uid(imported, _text(capacity.network, locality, gateway.address) + suffix)
             workloads[uid] = Workload(
                 uid=uid,
@@ -169,21 +169,27 @@ class RemoteEndpoints:
     """Keeps the Workloads that stand for peers' Pods behind gateways in `wire`, by uid."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, *, routing: Routing, stand_ins: StandIns, hop: HopLinks
+        self,
+        engine: Engine,
+        given: GivenNames,
+        *,
+        routing: Routing,
+        failovers: FailoverWaypoints,
+        hop: HopLinks,
     ) -> None:
         self._has_mirrors = given.settings.mode.has_istiod
         self._mesh = given.mesh
         self._global_services = given.global_services
         self._gateways = given.gateways
         self._routing = routing
-        self._stand_ins = stand_ins
+        self._failovers = failovers
         self._hop = hop
         imports = given.global_services.imports
         self.wire = engine.derive_many(
             "remote workloads",
             imports,
             self._workloads,
-            joined=(given.global_services.taken_over, routing.routes),
+            joined=(given.global_services.taken_over, routing.call_shares),
         )
         given.global_services.ports.read_by(self.wire, given.global_services.import_keys)
         # Problems are checked per peer, because all services of a peer have the same problems.
@@ -197,7 +203,7 @@ class RemoteEndpoints:
             return {}  # none of the import's names has an address yet
         if imported.replaces_waypoint:
             keys = (name.service for name in names if not imported.is_closed(name.service))
-            names += filter(None, [self._stand_ins.of(ctx, key) for key in keys])
+            names += filter(None, [self._failovers.of(ctx, key) for key in keys])
         called = self._routing.called(ctx, names)
         if self._has_mirrors and not called:
             return {}  # a Workload without calls must stay only if peerd serves the ztunnels

@@ -55,7 +55,7 @@ class Backend(NamedTuple):
     distance: int = 0  # steering takes nearer clusters first
     place: Hashable = (False, 0)  # the proxies divide no caller's calls between clusters of different places
     pods_on_port: int = 0  # set if the called port has another number of Pods than the main one
-    dangers: tuple[Danger, ...] = ()  # proxy_shares.py adds their verdicts; here they only explain a route
+    dangers: tuple[Danger, ...] = ()  # proxy_shares.py adds their verdicts; here they only explain a share
 
     @property
     def simply_serves(self) -> bool:
@@ -74,7 +74,7 @@ class Backend(NamedTuple):
 class Shares(Record, frozen=True):
     """Where the calls of one name go. All clusters are named by their link."""
 
-    routes: dict[str, CallShare]  # of each backend
+    call_shares: dict[str, CallShare]  # of each backend
     parts: dict[str, float]  # from 0 to 1, of those with Pods that verdicts and health leave
     is_steered: bool = False
     # It is not enough to leave clusters out. The endpoints need weights, and no preference may come first.
@@ -84,14 +84,14 @@ class Shares(Record, frozen=True):
 
 def shares(backends: Sequence[Backend], steering: Steering = NO_STEERING) -> Shares:
     """Return each cluster's share of the calls of one name, and the reason."""
-    routes = _by_health(backends, steering)
-    in_place = [to for to in backends if routes[to.link].share]
+    call_shares = _by_health(backends, steering)
+    in_place = [to for to in backends if call_shares[to.link].share]
     usable = [to for to in in_place if to.pods]
     groups = _priority_groups(usable, steering)
     called, short = _divide(groups, steering)
     parts = {to.link: called.get(to.link, 0.0) for to in usable}
     if not (usable and (steering.weights or steering.failover or short)):
-        return Shares(routes | _after_drains(in_place, routes), parts)
+        return Shares(call_shares | _after_drains(in_place, call_shares), parts)
 
     waiting = [to for to in usable if to.link not in called]
     # Our Pods cannot leave the name, because ztunnel looks up their named ports there when a peer calls.
@@ -99,25 +99,27 @@ def shares(backends: Sequence[Backend], steering: Steering = NO_STEERING) -> Sha
     is_one_pool = not groups[0].weights and len(called) == len(groups[0].members)
     weighted = bool(staying) or not (is_one_pool or len(called) == 1)
     if not weighted and len(called) > 1:
-        routes |= _after_drains(groups[0].members, routes)
+        call_shares |= _after_drains(groups[0].members, call_shares)
         parts |= _by_weight([(to, to.pods) for to in groups[0].members])
     if not (weighted or groups[0].members[0].is_far):
         # Callers prefer our network, so the next clusters can already be endpoints without getting calls.
         staying = _first_called([to for to in waiting if to.is_far], steering)
     for to in usable:
-        route, is_called = routes[to.link], to.link in called
+        call_share, is_called = call_shares[to.link], to.link in called
         reason = Reason.NO_WEIGHT if groups[0].weights else Reason.STANDBY
         if is_called:
             reason = Reason.FEW_READY if to.link in short else Reason.SERVING
-        routes[to.link] = replace(
-            route,
-            reason=reason if route.reason is Reason.SERVING else route.reason,  # a fault or a drain says more
-            share=route.share if is_called or to.link in staying else 0,
+        call_shares[to.link] = replace(
+            call_share,
+            reason=reason
+            if call_share.reason is Reason.SERVING
+            else call_share.reason,  # a fault or drain says more
+            share=call_share.share if is_called or to.link in staying else 0,
             part=None if is_called and not weighted and len(called) > 1 else parts[to.link],
-            dangers=route.dangers if is_called else (),
+            dangers=call_share.dangers if is_called else (),
         )
     next_in_line = frozenset(_first_called(waiting, steering))
-    return Shares(routes, parts, is_steered=True, weighted=weighted, next_in_line=next_in_line)
+    return Shares(call_shares, parts, is_steered=True, weighted=weighted, next_in_line=next_in_line)
 
 
 cached_shares = lru_cache(maxsize=1 << 10)(shares)
@@ -156,7 +158,7 @@ def _by_verdict(backends: Sequence[Backend], steering: Steering, *, serves_here:
 
 
 def _by_health(backends: Sequence[Backend], steering: Steering) -> dict[str, CallShare]:
-    """Step 1: return each cluster's route, with the share 0 if it must get no calls."""
+    """Step 1: return each cluster's `CallShare`, with the share 0 if it must get no calls."""
     serves_here = any(to.pods for to in backends if to.link == OWN_CLUSTER)
     left_out, pods = _by_verdict(backends, steering, serves_here=serves_here), Counter[tuple[Rank, bool]]()
     for to in backends:
@@ -166,7 +168,7 @@ def _by_health(backends: Sequence[Backend], steering: Steering) -> dict[str, Cal
     def healthier(priority: tuple[Rank, bool]) -> int:
         return sum(count for other, count in pods.items() if other < priority)
 
-    def route(to: Backend) -> CallShare:
+    def call_share(to: Backend) -> CallShare:
         has_offer, priority = to.reason is not Reason.NO_ENDPOINTS, to.priority
         if to.verdict is Verdict.CLOSED:
             return CallShare(to.reason, 0, last=has_offer and not pods.total())
@@ -183,7 +185,7 @@ def _by_health(backends: Sequence[Backend], steering: Steering) -> dict[str, Cal
             return CallShare(Reason.STANDBY, 0, dangers=to.dangers)
         return CallShare(reason, last=priority != BEST, dangers=to.dangers)
 
-    return {to.link: USUAL if to.simply_serves else route(to) for to in backends}
+    return {to.link: USUAL if to.simply_serves else call_share(to) for to in backends}
 
 
 class _Group(NamedTuple):
@@ -267,13 +269,13 @@ def _by_weight(sizes: Sequence[tuple[Backend, int]]) -> dict[str, float]:
     return {link: weight / whole for link, weight in weights.items()}
 
 
-def _after_drains(backends: Sequence[Backend], routes: Mapping[str, CallShare]) -> dict[str, CallShare]:
-    """Return the routes of the partly drained clusters, for proxies that choose among these *backends*."""
+def _after_drains(backends: Sequence[Backend], call_shares: Mapping[str, CallShare]) -> dict[str, CallShare]:
+    """Return the shares of the partly drained clusters, for proxies that choose among these *backends*."""
     totals = Counter[Hashable]()
     for to in backends:
         totals[to.place] += to.pods_on_port or to.pods
     return {
-        to.link: replace(routes[to.link], share=max(1, round(WHOLE * factor)))
+        to.link: replace(call_shares[to.link], share=max(1, round(WHOLE * factor)))
         for to in backends
         if 0 < to.keeps < WHOLE and (factor := _factor(to, to.pods_on_port or to.pods, totals[to.place]))
     }

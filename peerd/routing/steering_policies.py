@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.sharing_advice import how_to_share
 from peerd.derive.problems import keyed
 from peerd.model import keys
@@ -123,7 +123,7 @@ class SteeringPolicies:
         definitions = ctx.same(self._definitions) or ()
         namespace = definitions[0].namespace
         service = f"{namespace}/{definitions[0].name}"
-        if is_narrow(service):
+        if is_per_pod_or_cluster(service):
             return None  # it leads to one cluster
         ours = ctx.get(self._of_objects, service), ctx.get(self._of_namespaces, namespace)
         if steering := read_steering(*ours):

@@ -8,11 +8,11 @@ For example, west and north each have two Pods of a service, and this cluster ha
 | what happens                                          | reaches the service |
 | ----------------------------------------------------- | ------------------- |
 | west fails                                            | at once             |
-| west or its waypoint returns                          | in its turn         |
+| west or its waypoint returns                          | rate-limited        |
 | west returns with five Pods, or north is drained      | at once             |
-| west becomes stable, and already has its calls        | in its turn         |
+| west becomes stable, and already has its calls        | rate-limited        |
 | both die                                              | at once             |
-| both fail because their gateways are short of CPU     | in its turn         |
+| both fail because their gateways are short of CPU     | rate-limited        |
 | the same, and north had already lost its calls        | after a while       |
 """
 
@@ -22,7 +22,7 @@ from typing import NamedTuple
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.waiting_imports import Futile, ImportKey, WaitingImports
-from peerd.derive.incremental.tables import Context, Glance
+from peerd.derive.incremental.tables import Context, UntrackedRead
 from peerd.model.dangers import Verdict
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.routing import MOST_COMPARED_CLUSTERS, OWN_CLUSTER, Health
@@ -85,7 +85,7 @@ class Urgencies:
     ) -> None:
         self._names, self._tables, self._routing = names, tables, tables.routing
         self._encoding, self._slow_gateways = encoding, slow
-        self._ctx: Context = Glance(names.imports)
+        self._ctx: Context = UntrackedRead(names.imports)
 
     def start(self, waiting: WaitingImports) -> None:
         """Judge the services of *waiting*, and again whenever anything changes that a verdict rests on."""

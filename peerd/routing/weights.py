@@ -165,10 +165,12 @@ def _after_drains(backends: Sequence[Backend], result: Shares) -> dict[str, floa
 
     A ztunnel that prefers our network never mixes it with others, so only one of the two may need weights.
     """
-    called = [to for to in backends if to.link in result.parts and result.routes[to.link].share]
+    called = [to for to in backends if to.link in result.parts and result.call_shares[to.link].share]
     rivals = Counter(to.is_far for to in called)
-    split = {to.is_far for to in called if result.routes[to.link].share < WHOLE and rivals[to.is_far] > 1}
-    return {to.cluster: result.routes[to.link].share for to in called if to.is_far in split}
+    split = {
+        to.is_far for to in called if result.call_shares[to.link].share < WHOLE and rivals[to.is_far] > 1
+    }
+    return {to.cluster: result.call_shares[to.link].share for to in called if to.is_far in split}
 
 
 def _by_ports(workloads: Sequence[Workload], key: str) -> Iterator[Sequence[Workload]]:
@@ -192,11 +194,11 @@ def _only(workload: Workload, key: str, ports: frozenset[int]) -> Workload:
     return msgspec.structs.replace(workload, uid=f"{workload.uid}:{min(ports)}", services=(entry,))
 
 
-def weight_of(imported: Import, route: CallShare, scale: int) -> int:
+def weight_of(imported: Import, call_share: CallShare, scale: int) -> int:
     """Return a peer's weight in an Envoy: by its steered fraction, or else by its ready endpoints."""
-    if route.part is None:
-        return route.weight(scale * count_healthy(imported.service.capacity))
-    return round(ALL_PEERS * route.part)
+    if call_share.part is None:
+        return call_share.weight(scale * count_healthy(imported.service.capacity))
+    return round(ALL_PEERS * call_share.part)
 
 
 def split_weight(

@@ -111,7 +111,7 @@ def _explain(kind: Kind, tree: object, error: str, where: str) -> Diagnostic:
 
 
 def _insert_key(tree: object, path: str, expected: str) -> str:
-    """Replace msgspec's placeholder `[...]` in *path* with the first key whose value has the wrong type."""
+    """Replace msgspec's mark `[...]` in *path* with the first key whose value has the wrong type."""
     if "[...]" not in path or expected not in _PYTHON_TYPES:
         return path
     head, _, tail = path.partition("[...]")

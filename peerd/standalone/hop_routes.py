@@ -18,7 +18,7 @@ from peerd.model.address import LoadBalancing, Locality, Scope, Service, Workloa
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.hop import HopChoice, HopRoute, is_hop
 from peerd.model.routing import OWN_CLUSTER, Reason
-from peerd.routing.backends import stand_in_key
+from peerd.routing.backends import failover_key
 from peerd.routing.hop_attempts import HopCandidate, hop_candidates, weighted_choices
 from peerd.routing.tables import RoutingTables
 from peerd.routing.weights import Weights
@@ -72,7 +72,7 @@ class HopRoutes:
         if service is None or self._names.is_closed(ctx, key):
             return {}
         # If a name has a waypoint here, ztunnels call only the waypoints of other clusters.
-        called = stand_in_key(key) if service.has_waypoint else key
+        called = failover_key(key) if service.has_waypoint else key
         own = ctx.same(self._own) if called == key and ctx.get(self._targets, OWN_CLUSTER) else None
         candidates = hop_candidates(own, self._peers(ctx, key, called), ctx.same(self._steering))
         endpoints = ctx.find(self._endpoints, called)
@@ -90,7 +90,7 @@ class HopRoutes:
     def _peers(self, ctx: Context, key: str, called: str) -> Iterator[tuple[Import, bool]]:
         """Yield each peer that the hop can send the hostname *key* to, and whether it gets calls now.
 
-        *called* is *key*, or its stand-in if ztunnels call only the waypoints of peers.
+        *called* is *key*, or its failover waypoint if ztunnels call only the waypoints of peers.
         """
         for to in self._names.imports_of(ctx, key):
             if to.refusal or to.is_closed(key) or not count_healthy(to.service.capacity):
@@ -98,7 +98,7 @@ class HopRoutes:
             if self._pod_policies.are_missing(ctx, to, key):
                 continue
             if ctx.get(self._targets, to.origin.peer) and (called == key or to.replaces_waypoint):
-                yield to, self._routing.route(ctx, to, called).is_called
+                yield to, self._routing.call_share(ctx, to, called).is_called
 
 
 def _route(candidates: Sequence[HopCandidate], endpoints: Sequence[Workload], depth: int) -> HopRoute:

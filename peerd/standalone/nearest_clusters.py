@@ -1,7 +1,7 @@
 """Marks the peers that no ztunnel calls, because a name prefers nearer endpoints (without an istiod).
 
 Such a peer keeps its endpoints, so that calls fail over without peerd. Nothing here changes what ztunnels
-get: it is the last rule of the routes that the status, the pages and `explain` read. In mode addon,
+get: it is the last rule of the shares that the status, the pages and `explain` read. In mode addon,
 real_shares.py does the same for what istiod sends.
 
 A caller may run on any node. So a peer stands by only if no node would choose it for any port.
@@ -19,10 +19,10 @@ from peerd.derive.names.global_names import Definition, GlobalName
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope, Service
 from peerd.model.federation import PortSet
 from peerd.model.record import Record
-from peerd.model.routing import OWN_CLUSTER, WHOLE, CallShare, ClusterRoute, Reason
+from peerd.model.routing import OWN_CLUSTER, WHOLE, CallShare, ClusterShare, Reason
 from peerd.routing.tables import RoutingTables
 from peerd.routing.traffic_distribution import Place, fill_locality, rank_in_ztunnel
-from peerd.routing.unusual_routes import RoutesByName
+from peerd.routing.unusual_shares import SharesByName
 
 _NO_PREFERENCE = LoadBalancing()
 
@@ -40,16 +40,21 @@ class _Offer(Record, frozen=True):
 
 
 class NearestClusters:
-    """`routes` has the given *routes* of each hostname, and those of the peers that no ztunnel chooses."""
+    """`call_shares` has the given ones of each hostname, and those of the peers that no ztunnel chooses."""
 
     def __init__(
         self,
         engine: Engine,
         given: GivenNames,
         tables: RoutingTables,
-        routes: RoutesByName,
+        call_shares: SharesByName,
     ) -> None:
-        self._given, self._names, self._tables, self._unusual = given, given.global_services, tables, routes
+        self._given, self._names, self._tables, self._unusual = (
+            given,
+            given.global_services,
+            tables,
+            call_shares,
+        )
         names = self._names
         localities = engine.distinct("localities of nodes", (given.inputs.localities,), lambda each: [each])
         self._callers = engine.index("localities of callers", localities, lambda _key, _each: (ONLY,))
@@ -62,24 +67,24 @@ class NearestClusters:
         ours = engine.filter("names that may have Pods here", (names.names,), self._may_have_pods_here)
         chosen: tuple[Collection[str, Any], ...] = names.shared, ours, plans
         choices = engine.union("names with a choice of clusters", *chosen)
-        joined = names.definitions, routes, plans, *services
-        marked = engine.derive("routes with farther peers", choices, self._routes, joined=joined)
-        self.routes = engine.union("routes as ztunnels follow them", marked, routes)
+        joined = names.definitions, call_shares, plans, *services
+        marked = engine.derive("shares with farther peers", choices, self._call_shares, joined=joined)
+        self.call_shares = engine.union("shares as ztunnels follow them", marked, call_shares)
 
     def _may_have_pods_here(self, name: GlobalName) -> bool:
         return name.own or name.host == self._names.local_host(name.name, name.namespace)
 
-    def _routes(self, ctx: Context, key: str, _chosen: object) -> tuple[ClusterRoute, ...] | None:
-        """Return all unusual routes of a hostname if ztunnels do not follow them, and otherwise None."""
+    def _call_shares(self, ctx: Context, key: str, _chosen: object) -> tuple[ClusterShare, ...] | None:
+        """Return all unusual shares of a hostname if ztunnels do not follow them, and otherwise None."""
         plan, definitions = ctx.same(self._tables.routing.plans), ctx.same(self._names.definitions)
         service = ctx.same(self._names.local_wire) or ctx.same(self._names.wire)
         if definitions is None or service is None or service.has_waypoint:
             return None  # a waypoint chooses for itself
-        routes = {to.peer: to for to in ctx.same(self._unusual) or ()}
+        call_shares = {to.peer: to for to in ctx.same(self._unusual) or ()}
         if plan is not None and plan.weighted:
             return None  # weights replace the preference
-        marked = self._farther(ctx, key, service, definitions, routes)
-        return tuple(to for _, to in sorted((routes | marked).items())) if marked else None
+        marked = self._farther(ctx, key, service, definitions, call_shares)
+        return tuple(to for _, to in sorted((call_shares | marked).items())) if marked else None
 
     def _farther(
         self,
@@ -87,14 +92,14 @@ class NearestClusters:
         key: str,
         service: Service,
         definitions: tuple[Definition, ...],
-        routes: dict[str, ClusterRoute],
-    ) -> dict[str, ClusterRoute]:
-        """Return the routes of the peers that no ztunnel chooses, by link."""
+        call_shares: dict[str, ClusterShare],
+    ) -> dict[str, ClusterShare]:
+        """Return the shares of the peers that no ztunnel chooses, by link."""
         mode = _balancing(service).mode
         has_rivals = len(definitions) > 1 or ctx.same(self._names.local_wire) is not None
         if not (mode is Mode.STRICT or (mode is Mode.FAILOVER and has_rivals)):
             return {}
-        idle = {link for link, to in routes.items() if not to.route.is_called}
+        idle = {link for link, to in call_shares.items() if not to.call_share.is_called}
         name = f"{definitions[0].namespace}/{definitions[0].name}"
         own = None if OWN_CLUSTER in idle else ctx.ask(self._own, (name, key))
         scopes = _balancing(service).routing_preference
@@ -106,20 +111,21 @@ class NearestClusters:
         if mode is Mode.STRICT or (all_are_far and own and _serves_all(own, service)):
             offers, nearest = {}, set[str]()
         else:
-            offers = dict(self._offers(ctx, name, peers, routes)) | ({OWN_CLUSTER: own} if own else {})
+            offers = dict(self._offers(ctx, name, peers, call_shares)) | ({OWN_CLUSTER: own} if own else {})
             nearest = _nearest(offers, service, ctx.find(self._callers, ONLY) or (Locality(),))
         shares = {
-            link: routes[link].route.share if link in routes else WHOLE for link in peers.keys() - nearest
+            link: call_shares[link].call_share.share if link in call_shares else WHOLE
+            for link in peers.keys() - nearest
         }
         return {link: _farther(peers[link], link, share) for link, share in shares.items()}
 
     def _offers(
-        self, ctx: Context, service: str, links: Iterable[str], routes: dict[str, ClusterRoute]
+        self, ctx: Context, service: str, links: Iterable[str], call_shares: dict[str, ClusterShare]
     ) -> Iterator[tuple[str, _Offer]]:
         """Yield the endpoints of each link for a *service*."""
         for link in links:
             if to := ctx.get(self._imports, (link, service)):
-                only_ports = routes[link].route.only_ports if link in routes else ()
+                only_ports = call_shares[link].call_share.only_ports if link in call_shares else ()
                 yield link, _offer(to).only(only_ports) if only_ports else _offer(to)
 
     def _own_offer(self, ctx: Context, names: tuple[str, str]) -> _Offer | None:
@@ -185,5 +191,5 @@ def _balancing(service: Service) -> LoadBalancing:
 
 
 @lru_cache(maxsize=1 << 13)
-def _farther(cluster: str, link: str, share: int) -> ClusterRoute:
-    return ClusterRoute(cluster, link, CallShare(Reason.FARTHER, share))
+def _farther(cluster: str, link: str, share: int) -> ClusterShare:
+    return ClusterShare(cluster, link, CallShare(Reason.FARTHER, share))

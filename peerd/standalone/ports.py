@@ -48,7 +48,7 @@ def services_by_port(
 def shares_by_port(backends: Sequence[Backend], steering: Steering, plan: PortPlan) -> list[PortShares]:
     """Divide each group of ports among the clusters that serve it. The group of the main port comes first.
 
-    The other clusters are in that first result too, without Pods, so that each has a route.
+    The other clusters are in that first result too, without Pods, so that each has a share.
     """
     groups = port_groups(list({ports for sets in plan.pods.values() for ports, _ in sets}))
     results: list[PortShares] = []
@@ -62,20 +62,20 @@ def shares_by_port(backends: Sequence[Backend], steering: Steering, plan: PortPl
     return results
 
 
-def routes_of_all_ports(by_port: Sequence[PortShares]) -> dict[str, CallShare]:
-    """Return one route for each cluster. It has `only_ports` if the cluster gets no calls to another port."""
+def shares_of_all_ports(by_port: Sequence[PortShares]) -> dict[str, CallShare]:
+    """Return one share for each cluster. It has `only_ports` if the cluster gets no calls to another port."""
     main = by_port[0].shares
-    routes = dict(main.routes)
-    for link, usual in main.routes.items():
-        own = [(ports, to.routes[link]) for ports, to in by_port if link in to.routes]
+    call_shares = dict(main.call_shares)
+    for link, usual in main.call_shares.items():
+        own = [(ports, to.call_shares[link]) for ports, to in by_port if link in to.call_shares]
         own = (
             own[1:] if len(own) > 1 and link not in main.parts and usual.share else own
         )  # it lacks the main port
-        called = [(ports, route) for ports, route in own if route.is_called]
-        routes[link] = first = own[0][1]
+        called = [(ports, call_share) for ports, call_share in own if call_share.is_called]
+        call_shares[link] = first = own[0][1]
         if called and len(called) < len(own):
             only = tuple(sorted(port for ports, _ in called for port in ports))
             best = called[0][1]
             part = first.part if first.is_called else None
-            routes[link] = replace(first, share=best.share, last=best.last, part=part, only_ports=only)
-    return routes
+            call_shares[link] = replace(first, share=best.share, last=best.last, part=part, only_ports=only)
+    return call_shares

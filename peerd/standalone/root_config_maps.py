@@ -22,7 +22,7 @@ from peerd.kube.base import NOT_FOUND, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit, while_held
 from peerd.kube.messages import ObjectVersion, object_json
-from peerd.kube.pace import ObjectLimits, Overload
+from peerd.kube.rate_limits import ObjectLimits, Overload
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import CONFIG_MAP, CRL_CONFIG_MAP, ROOTS_CONFIG_MAP, ROOTS_KEY
 from peerd.kube.watched_server import WatchedServer

@@ -1,4 +1,4 @@
-"""Connects routing for the ztunnels that peerd serves. They can choose by port, and call stand-ins."""
+"""Connects routing for the ztunnels that peerd serves. They choose by port, and call failover waypoints."""
 
 from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -10,9 +10,9 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.routing import SteeringProblem
-from peerd.model.routing import OWN_CLUSTER, USUAL, ClusterRoute
+from peerd.model.routing import OWN_CLUSTER, USUAL, ClusterShare
 from peerd.model.steering import Steering
-from peerd.routing.backends import Backends, stand_in_key
+from peerd.routing.backends import Backends, failover_key
 from peerd.routing.dangers import Dangers
 from peerd.routing.decision import Decision, Division, Routing
 from peerd.routing.port_plans import PortPlan
@@ -20,9 +20,9 @@ from peerd.routing.shares import NO_STEERING, Backend, Shares
 from peerd.routing.steering_policies import SteeringPolicy
 from peerd.routing.tables import RoutingTables
 from peerd.routing.traffic_distribution import Preferences
-from peerd.routing.unusual_routes import RoutesByName, by_link, routes_by_name
-from peerd.routing.waypoint_failover import StandIns
-from peerd.standalone.ports import ZtunnelPortPlans, routes_of_all_ports, shares_by_port
+from peerd.routing.unusual_shares import SharesByName, by_link, shares_by_name
+from peerd.routing.waypoint_failover import FailoverWaypoints
+from peerd.standalone.ports import ZtunnelPortPlans, shares_by_port, shares_of_all_ports
 
 
 class ZtunnelTables(RoutingTables):
@@ -35,7 +35,7 @@ class ZtunnelTables(RoutingTables):
         preferences, dangers = Preferences(engine, given), Dangers(engine, given, self)
         backends = _Backends(engine, given, self, dangers, engine.union("imports that rank as blocked"))
         self.routing = _Routing(engine, given, self, backends, preferences, port_plans=ZtunnelPortPlans)
-        self.stand_ins = StandIns(engine, given, self.routing, self.for_machines)
+        self.failovers = FailoverWaypoints(engine, given, self.routing, self.for_machines)
         self._connect(engine, given)
 
 
@@ -43,7 +43,7 @@ class _Backends(Backends):
     def _keys(self, ctx: Context, imported: Import) -> tuple[str, ...]:
         keys = super()._keys(ctx, imported)
         if imported.replaces_waypoint:
-            keys += tuple(stand_in_key(key) for key in keys if not imported.is_closed(key))
+            keys += tuple(failover_key(key) for key in keys if not imported.is_closed(key))
         return keys
 
 
@@ -52,7 +52,7 @@ class _Routing(Routing):
         if ports is None:
             return super()._divide(backends, steering, None)
         by_port = shares_by_port(backends, steering, ports)
-        return backends, by_port, routes_of_all_ports(by_port)
+        return backends, by_port, shares_of_all_ports(by_port)
 
     def _has_plan(self, main: Shares, steering: Steering) -> bool:
         return main.is_steered or bool(main.parts and steering != NO_STEERING)
@@ -75,22 +75,22 @@ class _Routing(Routing):
         return problems
 
 
-def unusual_routes(
-    engine: Engine, routing: Routing, overruled: RoutesByName
-) -> Collection[tuple[str, str], ClusterRoute]:
-    """Return the collection of all routes that need an explanation."""
+def unusual_shares(
+    engine: Engine, routing: Routing, overruled: SharesByName
+) -> Collection[tuple[str, str], ClusterShare]:
+    """Return the collection of all shares that need an explanation."""
     return engine.union(
-        "unusual routes",
-        engine.derive_many("overruled routes by link", overruled, by_link),
-        routes_by_name(engine, routing),
-        engine.derive_many("our routes for steered names", routing.decisions, _own_route),
+        "unusual shares",
+        engine.derive_many("overruled shares by link", overruled, by_link),
+        shares_by_name(engine, routing),
+        engine.derive_many("our shares for steered names", routing.decisions, _own_share),
     )
 
 
-def _own_route(_ctx: Context, key: str, decision: Decision) -> dict[tuple[str, str], ClusterRoute]:
-    route = decision.routes.get(OWN_CLUSTER, USUAL)
+def _own_share(_ctx: Context, key: str, decision: Decision) -> dict[tuple[str, str], ClusterShare]:
+    call_share = decision.call_shares.get(OWN_CLUSTER, USUAL)
     return (
         {}
-        if route == USUAL
-        else {(key, OWN_CLUSTER): ClusterRoute(decision.backends[0].cluster, OWN_CLUSTER, route)}
+        if call_share == USUAL
+        else {(key, OWN_CLUSTER): ClusterShare(decision.backends[0].cluster, OWN_CLUSTER, call_share)}
     )

@@ -6,7 +6,7 @@ from peerd.routing.weights import Weights
 from peerd.standalone.hop_routes import HopRoutes
 from peerd.standalone.nearest_clusters import NearestClusters
 from peerd.standalone.ports import services_by_port
-from peerd.standalone.routing import ZtunnelTables, unusual_routes
+from peerd.standalone.routing import ZtunnelTables, unusual_shares
 from peerd.standalone.service_entries import RecordingEntries
 from peerd.status.name_status import NameStatus
 from peerd.status.served_names import ServedNames
@@ -30,21 +30,21 @@ class StandaloneWorld(World):
         hop = HopRoutes(engine, given, tables, weights)
         self._commit_as("hop_routes", hop.table)
         self._commit_addresses(weights, hop.services)
-        self._report_routes(tables)
+        self._report_shares(tables)
         if settings.mode.writes_objects:
             placement = EntryPlacements(engine, given, self._exports.outside.table)
             self._commit_objects(RecordingEntries(engine, given, self._segments, placement).table)
         self._commit_as("gateway_endpoints", self._configure_gateways().endpoints)
 
-    def _report_routes(self, tables: ZtunnelTables) -> None:
+    def _report_shares(self, tables: ZtunnelTables) -> None:
         engine, given, obstacles = self.engine, self.given, self._find_obstacles()
         differences = self._compare_policies(self._choose_probes())
-        unusual = unusual_routes(engine, tables.routing, tables.override_routes)
-        earlier = engine.index("unusual routes by name", unusual, lambda key, _route: (key[0],))
-        routes = NearestClusters(engine, given, tables, earlier).routes
-        status = NameStatus(engine, given, tables, obstacles, routes)
+        unusual = unusual_shares(engine, tables.routing, tables.override_shares)
+        earlier = engine.index("unusual shares by name", unusual, lambda key, _call_share: (key[0],))
+        call_shares = NearestClusters(engine, given, tables, earlier).call_shares
+        status = NameStatus(engine, given, tables, obstacles, call_shares)
         self._commit_as("federation", status.table)
-        self._commit_as("routes", unusual)
+        self._commit_as("call_shares", unusual)
         self._report(tables.outbound.diagnostics(engine, earlier))
-        self.served_names = ServedNames(given, tables, differences, routes, status)
+        self.served_names = ServedNames(given, tables, differences, call_shares, status)
         self.served_names.earlier = earlier.values

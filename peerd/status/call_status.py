@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.model.call_status import WORKS, CallState, CallStatus
 from peerd.model.dangers import Danger
 from peerd.model.federation import FederatedName
@@ -63,16 +63,16 @@ def own_failure(name: FederatedName) -> CallState | None:
 
 
 def _having(name: FederatedName, reasons: Collection[Reason]) -> list[str]:
-    return [to.cluster for to in name.unusual if to.route.reason in reasons]
+    return [to.cluster for to in name.unusual if to.call_share.reason in reasons]
 
 
 def _failing(name: FederatedName) -> dict[str, Danger]:
     """Return the peers that get calls although some of them are known to fail there."""
-    return {to.cluster: each for to in name.unusual for each in to.route.failing if each.is_fault}
+    return {to.cluster: each for to in name.unusual for each in to.call_share.failing if each.is_fault}
 
 
 def _faulty(name: FederatedName) -> list[str]:
-    return [to.cluster for to in name.unusual if to.route.effect is not Effect.NONE]
+    return [to.cluster for to in name.unusual if to.call_share.effect is not Effect.NONE]
 
 
 def status_of(cluster: str, name: FederatedName) -> CallStatus:
@@ -123,12 +123,14 @@ def _without_endpoints(state: CallState, cluster: str, name: FederatedName) -> C
         status = _caused_by(state, cluster, name, _having(name, {Reason.LEFT_OUT}) or closed or name.unready)
     if closed or (state is CallState.NO_PATH and not name.is_local):
         return replace(status, fix=SEE_PROBLEM, expected=True)
-    return replace(status, expected=is_narrow(name.service) or name.has_sidecars)
+    return replace(status, expected=is_per_pod_or_cluster(name.service) or name.has_sidecars)
 
 
 def _caused_by(state: CallState, cluster: str, name: FederatedName, clusters: Collection[str]) -> CallStatus:
-    routes = [to for to in name.unusual if to.cluster in clusters]
-    reasons = dict.fromkeys(clusters, Reason.NO_ENDPOINTS) | {to.cluster: to.route.reason for to in routes}
+    call_shares = [to for to in name.unusual if to.cluster in clusters]
+    reasons = dict.fromkeys(clusters, Reason.NO_ENDPOINTS) | {
+        to.cluster: to.call_share.reason for to in call_shares
+    }
     causes = [
         f"{culprit} {UNREADY if reason is Reason.NO_ENDPOINTS and culprit in name.unready else reason.text}"
         for culprit, reason in reasons.items()
@@ -139,6 +141,6 @@ def _caused_by(state: CallState, cluster: str, name: FederatedName, clusters: Co
         cause=some(causes),
         fix=_FIXES.get(reason, _SEE_SERVICE).format(cluster=first),
         clusters=tuple(reasons),
-        gateway=next((to.peer for to in routes if to.route.effect is not Effect.NONE), ""),
+        gateway=next((to.peer for to in call_shares if to.call_share.effect is not Effect.NONE), ""),
         called=called_clusters(cluster, name),
     )

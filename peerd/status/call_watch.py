@@ -132,9 +132,9 @@ class CallWatch:
             return
         called = called_clusters(self._cluster, name)
         for to in name.unusual:
-            loss = _LOSS_OF_REASON.get(to.route.reason)
-            keeps_calls = to.route.last or called == (to.cluster,)
-            if to.route.effect is Effect.MOVED and to.cluster not in usual.standing_by:
+            loss = _LOSS_OF_REASON.get(to.call_share.reason)
+            keeps_calls = to.call_share.last or called == (to.cluster,)
+            if to.call_share.effect is Effect.MOVED and to.cluster not in usual.standing_by:
                 yield to.cluster, Loss.FAULT
             elif loss and to.cluster in usual.called and not keeps_calls:
                 yield to.cluster, loss
@@ -143,7 +143,7 @@ class CallWatch:
 
     def _as_usual(self, name: FederatedName) -> _Usual:
         called = frozenset(called_clusters(self._cluster, name))
-        reduced = {to.cluster for to in name.unusual if to.route.reason in _LOSS_OF_REASON}
+        reduced = {to.cluster for to in name.unusual if to.call_share.reason in _LOSS_OF_REASON}
         return shared(_Usual(called - reduced, frozenset(name.clusters) - called))
 
     def _recall(self, name: FederatedName, now: float) -> tuple[_Usual, float]:
@@ -164,7 +164,9 @@ class CallWatch:
         lost = frozenset(details.moved_from)
         called = lost.union(details.called, [self._cluster] if details.called_here else [])
         reduced = {
-            to.cluster for to in name.unusual if to.route.reason in _LOSS_OF_REASON and to.route.is_called
+            to.cluster
+            for to in name.unusual
+            if to.call_share.reason in _LOSS_OF_REASON and to.call_share.is_called
         }
         return _Usual(lost | (called - reduced), frozenset(details.exporters) - called), since
 
@@ -215,7 +217,8 @@ def _faulty_links(name: FederatedName) -> frozenset[tuple[str, Effect]]:
     return frozenset(
         (to.peer, effect)
         for to in name.unusual
-        if to.peer and ((effect := to.route.effect) is Effect.FAILING or lost.get(to.cluster) is Loss.FAULT)
+        if to.peer
+        and ((effect := to.call_share.effect) is Effect.FAILING or lost.get(to.cluster) is Loss.FAULT)
     )
 
 

@@ -9,7 +9,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, contains
 from peerd.derive.local.pod_facts import PodShape
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.policy.normal_forms import Meaning, combine, unpack
 from peerd.derive.policy.targets import Place
 from peerd.model.differences import AppliedPolicy, Aspect, Comparison, PolicyDigests
@@ -48,7 +48,7 @@ class Differences:
     def of(self, key: str) -> Comparison:
         """Compare the clusters that export the global name *key*. Its aliases have no differences."""
         definitions = self._definitions.get(key, ())
-        if len(definitions) < 2 or is_narrow(definitions[0].name):
+        if len(definitions) < 2 or is_per_pod_or_cluster(definitions[0].name):
             return Comparison()
         service, host = f"{definitions[0].namespace}/{definitions[0].name}", definitions[0].host
         own, exporters, ours = None, [], self._exports.get(service)

@@ -8,14 +8,14 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.istiod_scope import IstiodScope
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.limits import STATUS_NAMES
 from peerd.model.audience import EVERYBODY
 from peerd.model.federation import FederatedName, FederatedService, FederationScope, RouteStatus
-from peerd.model.routing import ClusterRoute, Effect, Reason, effect_of
+from peerd.model.routing import ClusterShare, Effect, Reason, effect_of
 from peerd.model.service_details import Importers
 from peerd.routing.tables import RoutingTables
-from peerd.routing.unusual_routes import RoutesByName
+from peerd.routing.unusual_shares import SharesByName
 
 _NO_ROUTES = RouteStatus()
 _FOR_ALL = {only: Importers((EVERYBODY,), segment_only=only) for only in (False, True)}
@@ -30,7 +30,7 @@ class NameStatus:
         given: GivenNames,
         tables: RoutingTables,
         obstacles: Obstacles,
-        routes: RoutesByName,
+        call_shares: SharesByName,
         *,
         backends: Collection[str, RouteStatus] | None = None,
     ) -> None:
@@ -49,10 +49,10 @@ class NameStatus:
         self._audiences = tables.exports.audiences
         self._rollouts = given.global_services.rollouts
         self._grants = tables.grants
-        self._unusual = routes
+        self._unusual = call_shares
         self._obstacles = obstacles.table
         joined: tuple[Collection[str, Any], ...] = (
-            routes,
+            call_shares,
             tables.routing.plans,
             *([backends] if backends else []),
         )
@@ -67,26 +67,30 @@ class NameStatus:
         # The clusters that serve a name appear only in a Service's status, not in a ServiceEntry's status.
         own = any(not each.peer and each.source == SERVICE for each in definitions)
         clusters = sorted({each.cluster for each in definitions if each.peer})
-        routes, plan = ctx.same(self._unusual) or (), ctx.same(self._routing.plans)
+        call_shares, plan = ctx.same(self._unusual) or (), ctx.same(self._routing.plans)
         is_serving = self._routing.local_state(ctx, service, key) is Reason.SERVING
-        is_passed_over = any(not each.peer and not each.route.is_called for each in routes)
-        left_out = {each.cluster for each in routes if each.peer and not each.route.is_called}
+        is_passed_over = any(not each.peer and not each.call_share.is_called for each in call_shares)
+        left_out = {each.cluster for each in call_shares if each.peer and not each.call_share.is_called}
         called = [cluster for cluster in clusters if cluster not in left_out]
         idle = sorted(
-            {each.cluster for each in routes if each.peer and each.route.reason is Reason.NO_ENDPOINTS}
+            {
+                each.cluster
+                for each in call_shares
+                if each.peer and each.call_share.reason is Reason.NO_ENDPOINTS
+            }
         )
         # Faults come first, and then parts, so that a long list still shows them.
         unusual = sorted(
             (
                 to
-                for to in routes
-                if to.route.reason is not Reason.SERVING or to.route.part or to.route.dangers
+                for to in call_shares
+                if to.call_share.reason is not Reason.SERVING or to.call_share.part or to.call_share.dangers
             ),
             key=lambda each: (
-                not each.route.is_called_despite_loss,
-                each.route.effect is Effect.NONE,
-                not each.route.failing,
-                not each.route.part,
+                not each.call_share.is_called_despite_loss,
+                each.call_share.effect is Effect.NONE,
+                not each.call_share.failing,
+                not each.call_share.part,
                 each.cluster,
             ),
         )
@@ -115,7 +119,7 @@ class NameStatus:
             called=tuple(called[: STATUS_NAMES.value]),
             more_called=max(0, len(called) - STATUS_NAMES.value),
             unusual=tuple(unusual[: STATUS_NAMES.value]),
-            effect=effect_of(routes),
+            effect=effect_of(call_shares),
             steered_by="" if plan is None else plan.author,
             steered_with="" if plan is None else plan.source,
             routes=(self._backends and ctx.same(self._backends)) or _NO_ROUTES,
@@ -126,7 +130,7 @@ class NameStatus:
         )
 
     def _importers(self, ctx: Context, service: str) -> Importers | None:
-        scoped = None if is_narrow(service) else ctx.get(self._scoped, service)
+        scoped = None if is_per_pod_or_cluster(service) else ctx.get(self._scoped, service)
         if scoped is None or scoped.definition is None:
             return None
         audience = self._audiences.of(ctx, scoped)
@@ -136,10 +140,10 @@ class NameStatus:
         return Importers(audience.names, chosen=True, segment_only=segment_only)
 
     def _idle_offers(
-        self, ctx: Context, service: str, routes: list[ClusterRoute]
+        self, ctx: Context, service: str, call_shares: list[ClusterShare]
     ) -> dict[str, FederatedService]:
         """Return what the peers without a ready endpoint announce, by cluster."""
-        idle = (to for to in routes if to.peer and to.route.reason is Reason.NO_ENDPOINTS)
+        idle = (to for to in call_shares if to.peer and to.call_share.reason is Reason.NO_ENDPOINTS)
         imports = (ctx.get(self._imports, (to.peer, service)) for to in idle)
         return {imported.origin.cluster: imported.service for imported in imports if imported}
 
@@ -153,7 +157,11 @@ class NameStatus:
 
         Without a peer, that hostname may have no status of its own.
         """
-        scoped = ctx.get(self._scoped, service) if self._mode.has_istiod and not is_narrow(service) else None
+        scoped = (
+            ctx.get(self._scoped, service)
+            if self._mode.has_istiod and not is_per_pod_or_cluster(service)
+            else None
+        )
         if scoped is None or not scoped.reach.takeover or not self._scope.is_global(ctx, scoped.info):
             return ""
         return scoped.info.service.hostname

@@ -13,7 +13,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import SERVICE
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model import keys
@@ -80,7 +80,7 @@ class OtherIngresses:
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         info = scoped.info
-        if is_narrow(key) or info.source != SERVICE or not scoped.reach.takeover:
+        if is_per_pod_or_cluster(key) or info.source != SERVICE or not scoped.reach.takeover:
             return {}
         gateways = filter(None, (ctx.get(self._inputs.gateways, str(to)) for to in info.waypoints))
         waypoints = {str(to.key) for to in gateways if self._of_gateway(ctx, to)[0] is AGENTGATEWAY}

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from peerd.limits import STATUS_NAMES
 from peerd.model.federation import FederatedName
-from peerd.model.routing import ClusterRoute, Reason, effect_of
+from peerd.model.routing import ClusterShare, Reason, effect_of
 
 _FAILING = frozenset({Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE})
 PROBE_FAULTS = _FAILING | {Reason.RECOVERING, Reason.LOSSY}
@@ -19,7 +19,7 @@ STANDING_BY = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT, Reaso
 
 def without_noise(shown: FederatedName | None, name: FederatedName | None) -> FederatedName | None:
     """Return *name* without the results of probes that move no call. So far, its status says *shown*."""
-    if name is None or not any(to.route.reason in PROBE_FAULTS for to in name.unusual):
+    if name is None or not any(to.call_share.reason in PROBE_FAULTS for to in name.unusual):
         return name
     if len(name.unusual) >= STATUS_NAMES.value:
         return name  # the list is cut, so it cannot tell whether calls have moved
@@ -31,23 +31,27 @@ def without_noise(shown: FederatedName | None, name: FederatedName | None) -> Fe
     return name if unusual == name.unusual else replace(name, unusual=unusual, effect=effect_of(unusual))
 
 
-def _kept(old: ClusterRoute | None, new: ClusterRoute) -> ClusterRoute:
-    """Return the *old* route of a peer if the *new* one differs only in what probes say."""
-    if old is None or new.route.reason not in PROBE_FAULTS or new.route.is_called_despite_loss:
+def _kept(old: ClusterShare | None, new: ClusterShare) -> ClusterShare:
+    """Return the *old* share of a peer if the *new* one differs only in what probes say."""
+    if old is None or new.call_share.reason not in PROBE_FAULTS or new.call_share.is_called_despite_loss:
         return new
-    if new.route.is_called:  # as the last path
-        return old if old.route.reason in _FAILING and old.route.part == new.route.part else new
+    if new.call_share.is_called:  # as the last path
+        return (
+            old if old.call_share.reason in _FAILING and old.call_share.part == new.call_share.part else new
+        )
     return (
-        old if old.route.reason in {*_FAILING, Reason.LOSSY, *STANDING_BY} and not old.route.dangers else new
+        old
+        if old.call_share.reason in {*_FAILING, Reason.LOSSY, *STANDING_BY} and not old.call_share.dangers
+        else new
     )
 
 
-def _without_recoveries(routes: Iterable[ClusterRoute]) -> tuple[ClusterRoute, ...]:
+def _without_recoveries(call_shares: Iterable[ClusterShare]) -> tuple[ClusterShare, ...]:
     """Show a recovering peer that already gets calls as serving, so that the end of its wait is no change."""
     shown = []
-    for to in routes:
-        if to.route.reason is not Reason.RECOVERING or not to.route.is_called:
+    for to in call_shares:
+        if to.call_share.reason is not Reason.RECOVERING or not to.call_share.is_called:
             shown.append(to)
-        elif to.route.part:
-            shown.append(replace(to, route=replace(to.route, reason=Reason.SERVING, last=False)))
+        elif to.call_share.part:
+            shown.append(replace(to, call_share=replace(to.call_share, reason=Reason.SERVING, last=False)))
     return tuple(shown)

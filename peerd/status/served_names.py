@@ -16,11 +16,11 @@ from peerd.model.address import Locality, Service
 from peerd.model.call_status import WORKS, CallState, CallStatus
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
 from peerd.model.gateway_config import PAST_WAYPOINT, GatewayCluster
-from peerd.model.routing import USUAL, WHOLE, CallShare, ClusterRoute, Reason
+from peerd.model.routing import USUAL, WHOLE, CallShare, ClusterShare, Reason
 from peerd.routing.backends import fault_of
 from peerd.routing.shares import Backend, shares
 from peerd.routing.tables import RoutingTables
-from peerd.routing.unusual_routes import RoutesByName
+from peerd.routing.unusual_shares import SharesByName
 from peerd.status.call_status import status_of
 from peerd.status.differences import Differences
 from peerd.status.name_status import NameStatus
@@ -41,11 +41,11 @@ class ServedNames:
         given: GivenWorkloads,
         tables: RoutingTables,
         differences: Differences,
-        routes: RoutesByName,
+        call_shares: SharesByName,
         status: NameStatus,
     ) -> None:
         self._status = status.table.values
-        self.earlier: Mapping[str, tuple[ClusterRoute, ...]] = {}  # the routes before the last rule
+        self.earlier: Mapping[str, tuple[ClusterShare, ...]] = {}  # the shares before the last rule
         self._subsets: Mapping[str, dict[str, tuple[str, ...]]] = {}
         self._passages: Mapping[str, GatewayCluster] = {}
         self._scoped = given.global_services.scoped.values
@@ -60,7 +60,7 @@ class ServedNames:
         self._imports = given.global_services.imports.values
         self._exports = tables.exports.table.values
         self._hostnames = given.hostnames.table.values
-        self._unusual = routes.values
+        self._unusual = call_shares.values
         self._plans = tables.routing.plans.values
         self.statuses: Mapping[str, CallStatus] | None = None
         """Set by a running peerd, which remembers where calls went before (peerd/status/call_watch.py)."""
@@ -148,13 +148,13 @@ class ServedNames:
         if name is None:
             return None
         unusual, plan = self._unusual.get(key, ()), self._plans.get(key)
-        routes = {each.peer: each.route for each in unusual}
-        routes |= self._waiting_routes(definitions, routes)
+        call_shares = {each.peer: each.call_share for each in unusual}
+        call_shares |= self._waiting_shares(definitions, call_shares)
         clusters = (*self._own(key, name), *sorted(self._peer(to) for to in definitions if to.peer))
         export = self._exports.get(f"{name.namespace}/{name.name}")
         fractions = self._fractions(key) or {}
         stages = self._stages(key)
-        steered = {} if plan is None else plan.routes
+        steered = {} if plan is None else plan.call_shares
         compared = self.differences.of(key)
         status = self.status(key)
         return ServedName(
@@ -162,9 +162,9 @@ class ServedNames:
             namespace=name.namespace,
             host=name.host,
             clusters=tuple(
-                _with_route(
+                _with_call_share(
                     each,
-                    [*stages.get(each.gateway, ()), routes.get(each.gateway, USUAL)],
+                    [*stages.get(each.gateway, ()), call_shares.get(each.gateway, USUAL)],
                     fractions,
                     is_steered=each.gateway in steered,
                 )
@@ -215,29 +215,29 @@ class ServedNames:
         total = sum(parts.get(link, 0) for link in called)
         return {to.cluster: parts[link] / total for link, to in called.items() if parts.get(link)}
 
-    def _waiting_routes(
-        self, definitions: Sequence[Definition], routes: Mapping[str, CallShare]
+    def _waiting_shares(
+        self, definitions: Sequence[Definition], call_shares: Mapping[str, CallShare]
     ) -> Iterator[tuple[str, CallShare]]:
         """Yield each link whose import waits for its turn, with its present share and its newest health."""
         for to in definitions:
             imported = self._imports.get((to.peer, f"{to.namespace}/{to.name}"))
             if imported is None or (newest := self._newest(imported)) == imported:
                 continue
-            route, reason = routes.get(to.peer, USUAL), fault_of(newest)
+            call_share, reason = call_shares.get(to.peer, USUAL), fault_of(newest)
             has_pods = count_healthy(newest.service.capacity) > 0
-            if has_pods and route.reason in {fault_of(imported), Reason.NO_ENDPOINTS}:
+            if has_pods and call_share.reason in {fault_of(imported), Reason.NO_ENDPOINTS}:
                 usual = Reason.SERVING if newest.origin.share == WHOLE else Reason.DRAINED
                 is_back = reason in {None, Reason.RECOVERING}
-                reason = (usual if route.is_called else Reason.RECOVERING) if is_back else reason
-            elif route.reason not in _OF_HEALTHY_PEERS or newest.health.is_returning:
+                reason = (usual if call_share.is_called else Reason.RECOVERING) if is_back else reason
+            elif call_share.reason not in _OF_HEALTHY_PEERS or newest.health.is_returning:
                 continue
             if reason:
-                share = route.share if route.is_called else 0
-                yield to.peer, msgspec.structs.replace(route, reason=reason, share=share)
+                share = call_share.share if call_share.is_called else 0
+                yield to.peer, msgspec.structs.replace(call_share, reason=reason, share=share)
 
     def _stages(self, key: str) -> dict[str, tuple[CallShare, ...]]:
-        """Return by link the routes that a name's clusters had before the last rule, in their order."""
-        return {to.peer: (to.route,) for to in self.earlier.get(key, ())}
+        """Return by link the shares that a name's clusters had before the last rule, in their order."""
+        return {to.peer: (to.call_share,) for to in self.earlier.get(key, ())}
 
     def _fractions(self, _key: str) -> dict[str, float] | None:
         """Return each cluster's part of a name's calls, if an encoder has changed the result of `shares`."""
@@ -262,22 +262,32 @@ class ServedNames:
         )
 
 
-def _with_route(
-    cluster: ServingCluster, routes: Sequence[CallShare], fractions: Mapping[str, float], *, is_steered: bool
+def _with_call_share(
+    cluster: ServingCluster,
+    call_shares: Sequence[CallShare],
+    fractions: Mapping[str, float],
+    *,
+    is_steered: bool,
 ) -> ServingCluster:
-    """Return the cluster with the reason of the last of its *routes*, and its percentage of the calls."""
-    route, rules = routes[-1], [each.reason.value for each in routes]
-    if len(routes) == 1 and route.reason is Reason.FARTHER and route.share < WHOLE:
-        rules.insert(0, Reason.DRAINED.value)  # `assign_locally` keeps only the share of the earlier route
+    """Return the cluster with the reason of the last of its *call_shares*, and its percentage of calls."""
+    call_share, rules = call_shares[-1], [each.reason.value for each in call_shares]
+    if len(call_shares) == 1 and call_share.reason is Reason.FARTHER and call_share.share < WHOLE:
+        rules.insert(0, Reason.DRAINED.value)  # `assign_locally` keeps only `share` of the earlier one
     if is_steered:  # the annotations come after health and draining, and keep their reason
-        rules.insert(int(routes[0].reason not in _OF_STEERING), "steering")
-    percent = round(100 * fractions[cluster.cluster], 2) if cluster.cluster in fractions else route.percent
-    share = math.ceil(100 * route.share / WHOLE) if route.is_called or route.reason is Reason.FARTHER else 0
-    text = msgspec.structs.replace(route, part=None).text
-    text = "" if text == route.reason.text else text
+        rules.insert(int(call_shares[0].reason not in _OF_STEERING), "steering")
+    percent = (
+        round(100 * fractions[cluster.cluster], 2) if cluster.cluster in fractions else call_share.percent
+    )
+    share = (
+        math.ceil(100 * call_share.share / WHOLE)
+        if call_share.is_called or call_share.reason is Reason.FARTHER
+        else 0
+    )
+    text = msgspec.structs.replace(call_share, part=None).text
+    text = "" if text == call_share.reason.text else text
     applied = tuple(rule for rule in dict.fromkeys(rules) if rule != Reason.SERVING)
     return msgspec.structs.replace(
-        cluster, share=share, reason=route.reason, percent=percent, rules=applied, text=text
+        cluster, share=share, reason=call_share.reason, percent=percent, rules=applied, text=text
     )
 
 

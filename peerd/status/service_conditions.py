@@ -157,7 +157,9 @@ def list_clusters(clusters: Iterable[str], total: int) -> str:
 
 def _served_by(hosts: str, name: FederatedName, cluster: str) -> str:
     """Only a cluster with a usable endpoint serves a name. The other exporters are listed apart."""
-    marks = {each.cluster: each.route.reason for each in name.unusual if each.route.reason in _MARKED}
+    marks = {
+        each.cluster: each.call_share.reason for each in name.unusual if each.call_share.reason in _MARKED
+    }
     serving = [
         f"{each} ({marks[each]})" if each in marks else each
         for each in name.clusters
@@ -210,7 +212,7 @@ def _details(cluster: str, names: Sequence[FederatedName], importers: Importers 
         unready=() if name.here or name.called or not name.others else name.unready,
         lossy=tuple(name.lossy),
         importers=importers,
-        shares={to.cluster: to.route.percent for to in name.unusual if to.route.percent},
+        shares={to.cluster: to.call_share.percent for to in name.unusual if to.call_share.percent},
         idle_here=name.idle_here and not name.others,
     )
     text = msgspec.json.encode(details).decode()
@@ -278,7 +280,9 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     reason = _routed_reason(name)
     more = [f"{name.more_called} more"] if name.more_called else []
     called = ", ".join([*(["this cluster"] if name.here else []), *name.called, *more])
-    causes = [f"{each.cluster if each.peer else 'this cluster'} {each.route.text}" for each in name.unusual]
+    causes = [
+        f"{each.cluster if each.peer else 'this cluster'} {each.call_share.text}" for each in name.unusual
+    ]
     if dict(name.losses or ()).keys() - {each.cluster for each in name.unusual}:
         causes.insert(0, f"this cluster {Reason.NO_ENDPOINTS.text}")  # only then does it lack a route
     if name.steered_by:
@@ -303,15 +307,15 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
             *(f"{to} {UNREADY}" for to in name.unready),
         )
         return false(ROUTED, reason, _text(left_out) or "; ".join(texts))
-    told = {(to.cluster, each.cause) for to in name.unusual for each in to.route.dangers}
+    told = {(to.cluster, each.cause) for to in name.unusual for each in to.call_share.dangers}
     further = [
         (other, to)
         for other in names
         for to in other.unusual
-        if any((to.cluster, each.cause) not in told for each in to.route.dangers)
+        if any((to.cluster, each.cause) not in told for each in to.call_share.dangers)
     ]
     causes += [
-        f"by {other.host}, {to.cluster} {to.route.text}" for other, to in further[: STATUS_NAMES.value]
+        f"by {other.host}, {to.cluster} {to.call_share.text}" for other, to in further[: STATUS_NAMES.value]
     ]
     routed = _with_backends(
         name, reason, [f"calls to {name.host} go to {called}", *causes, *name.routes.other_shares]
@@ -327,7 +331,7 @@ def _with_lost_weights(
     """Add the problem because of which a steered name leaves out a peer that should get calls."""
     causes = sorted(each for each in diagnostics if each.code in _BEFORE_STEERING)
     if not causes or not any(
-        to.route.reason in {Reason.FARTHER, Reason.SMALL_SHARE}
+        to.call_share.reason in {Reason.FARTHER, Reason.SMALL_SHARE}
         for name in names
         for to in (name.unusual if name.steered_by else ())
     ):

@@ -50,7 +50,7 @@ def lacks_pods(names: Names) -> bool:
 def _lacks(name: FederatedName) -> set[object]:
     ours = [_OURS] if name.is_local and name.others and not name.here else []
     backends = [name.routes] if name.routes.idle_backends or name.routes.cut_off else []
-    clusters = (to.cluster for to in name.unusual if to.route.reason.is_of_pods)
+    clusters = (to.cluster for to in name.unusual if to.call_share.reason.is_of_pods)
     of_backends = ((to.host, cluster) for to in name.routes.backends for cluster in to.without_pods)
     unready = [] if name.here or name.called or not name.others else [name.unready]
     return {*name.obstacles, *unready, *ours, *backends, *clusters, *of_backends}
@@ -59,7 +59,9 @@ def _lacks(name: FederatedName) -> set[object]:
 def _rest(name: FederatedName) -> object:
     """Return the part of a state that does not depend on Pods."""
     faults = [
-        (each.cluster, each.route.reason) for each in name.unusual if each.route.effect is not Effect.NONE
+        (each.cluster, each.call_share.reason)
+        for each in name.unusual
+        if each.call_share.effect is not Effect.NONE
     ]
     return name.service, name.own, name.clusters, name.others, name.effect, faults
 
@@ -80,7 +82,9 @@ NO_FAULTS = Faults()
 def faults_of(names: Iterable[FederatedName]) -> Faults:
     peers, is_down = set[tuple[str, Reason]](), False
     for name in names:
-        peers.update((to.cluster, to.route.reason) for to in name.unusual if to.route.reason in _AVOIDED)
+        peers.update(
+            (to.cluster, to.call_share.reason) for to in name.unusual if to.call_share.reason in _AVOIDED
+        )
         is_down |= any(each.code == ReachProblem.WaypointDown.code for each in name.obstacles)
     return Faults(frozenset(peers), is_down) if peers or is_down else NO_FAULTS
 
@@ -91,7 +95,7 @@ def faulty_links(names: Names, *, with_pods: bool = False) -> frozenset[str]:
         to.peer
         for name in names.values()
         for to in name.unusual
-        if to.route.reason in PROBE_FAULTS and not (with_pods and to.cluster in name.idle)
+        if to.call_share.reason in PROBE_FAULTS and not (with_pods and to.cluster in name.idle)
     )
 
 

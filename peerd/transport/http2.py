@@ -20,7 +20,7 @@ from peerd.transport.http2_stream import Http2Stream
 from peerd.transport.lobby import Arrival, Lobby
 from peerd.transport.log_limit import LogLimit
 from peerd.transport.relay import Relay
-from peerd.transport.tasks import Turns
+from peerd.transport.tasks import CallbackQueue
 from peerd.transport.tls import (
     TlsError,
     TlsSource,
@@ -66,8 +66,8 @@ class Http2Server:
         self._connections: set[Http2Connection] = set()
         # Unlike `_connections`, this set includes connections that are still in their TLS handshake.
         self._accepted: WeakSet[TlsConnection] = WeakSet()
-        self._turns = Turns()
-        self._handshake_turns = Turns(HANDSHAKE_SHARE)
+        self._turns = CallbackQueue()
+        self._handshake_turns = CallbackQueue(HANDSHAKE_SHARE)
         self._opening: set[asyncio.Task[None]] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._log_limit = LogLimit()
@@ -203,7 +203,7 @@ class Http2Channel:
         tls: TlsSource | None = None,
         options: Http2Options = _OPTIONS,
         connect_timeout: float = 10.0,
-        turns: Turns | None = None,
+        turns: CallbackQueue | None = None,
         relay: Relay | None = None,
     ) -> None:
         self._relay = relay

@@ -15,7 +15,7 @@ from peerd.transport.base import Allowance, PeerCertificate, StatusCode, StreamC
 from peerd.transport.http2_frames import DATA, HEAD, MAX_NUMBER, Code, Http2Error, StreamError, frame
 from peerd.transport.http2_options import Http2Options
 from peerd.transport.http2_stream import Http2Stream
-from peerd.transport.tasks import Turns
+from peerd.transport.tasks import CallbackQueue
 from peerd.transport.visitors import Visitor
 
 # After this much estimated work (in µs) within one second, a connection pauses so that other connections get
@@ -39,7 +39,7 @@ class Http2Connection(asyncio.Protocol):
         *,
         identify: Callable[[asyncio.BaseTransport], PeerCertificate | None],
         accept: Callable[[Http2Stream, Mapping[str, str]], None] | None = None,
-        turns: Turns | None = None,
+        turns: CallbackQueue | None = None,
         registry: set["Http2Connection"] | None = None,
     ) -> None:
         self.options = options
@@ -55,7 +55,7 @@ class Http2Connection(asyncio.Protocol):
         """What the streams hold that are not lasting. Streams change it, and then call `weigh`."""
         self._identify = identify
         self._accept = accept
-        self._turns = turns or Turns()
+        self._turns = turns or CallbackQueue()
         self._registry = set() if registry is None else registry
         self._transport: asyncio.Transport | None = None
         self._timers: dict[str, asyncio.TimerHandle] = {}

@@ -99,7 +99,7 @@ async def stop_listening(server: asyncio.Server) -> None:
     server.close()
 
 
-class Turns:
+class CallbackQueue:
     """Runs one waiting callback in each turn of the event loop.
 
     As a result, many busy connections delay other tasks no more than a single busy connection does. Each turn

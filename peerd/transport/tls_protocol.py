@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from peerd.limits import PEER_UNREAD_BYTES, hit
 from peerd.transport.relay import Relay
-from peerd.transport.tasks import Turns
+from peerd.transport.tasks import CallbackQueue
 
 _SLICE = 4 << 10
 """Received data goes to OpenSSL in pieces of this size. Keep it small: OpenSSL's buffer never shrinks."""
@@ -36,7 +36,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         server_side: bool,
         handshake_timeout: float,
         done: asyncio.Future[None] | None = None,
-        turns: Turns | None = None,
+        turns: CallbackQueue | None = None,
         received: bytes = b"",
     ) -> None:
         super().__init__()
@@ -237,7 +237,7 @@ async def connect(
     context: ssl.SSLContext,
     *,
     handshake_timeout: float,
-    turns: Turns | None = None,
+    turns: CallbackQueue | None = None,
     relay: Relay | None = None,
 ) -> None:
     """Connect *protocol* to `host:port`. Return after the handshake and `connection_made`.

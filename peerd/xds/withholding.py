@@ -69,7 +69,7 @@ class Withholding:
     def definition(self, _type_url: str, name: str) -> object:
         """Return the definition of a service, based only on this cluster's objects and not on peers."""
         services = self._given.global_services
-        known = services.names.values.get(name)  # a narrow name is more than the first part of its host
+        known = services.names.values.get(name)  # a per-Pod name is more than the first part of its host
         return services.scoped.values.get(_key(name) if known is None else f"{known.namespace}/{known.name}")
 
     def lingers(self, type_url: str, name: str) -> bool:

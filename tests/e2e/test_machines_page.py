@@ -92,10 +92,10 @@ async def test_the_pages_commands_connect_a_machine(two_api_servers, clusters, t
             return await asyncio.to_thread(shell.run, text)
 
         await stack.enter_async_context(Kubelet(east.api, PodPorts(east), node=NODE))
-        entrance, add, share = blocks("Where peerd serves the ztunnels")
+        load_balancer, add, share = blocks("Where peerd serves the ztunnels")
         install = blocks("Connect a machine")[2]
         (added,) = outputs("Connect a machine")
-        await run(entrance)
+        await run(load_balancer)
         address = f"{ADDRESSES['east']}"
 
         def has_address():
@@ -103,7 +103,7 @@ async def test_the_pages_commands_connect_a_machine(two_api_servers, clusters, t
             ingress = service.get("status", {}).get("loadBalancer", {}).get("ingress", ())
             return [each["ip"] for each in ingress] == [address]
 
-        await asyncio.to_thread(east.until, has_address, "the entrance has its address")
+        await asyncio.to_thread(east.until, has_address, "the load balancer has its address")
         assert comparable(await run(add)) == comparable(added)
         await run(install)
         if ZTUNNEL:

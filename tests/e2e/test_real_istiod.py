@@ -105,7 +105,7 @@ def _call(meshes, installed):
         "helm upgrade peering manifests/charts/peering --namespace istio-system --reuse-values"
         " --set eastwest.sidecars=true"
     )
-    _check_narrow_names(meshes, installed)
+    _check_per_pod_names(meshes, installed)
     in_the_west.serve("plain", **GLOBAL)
     in_the_west.serve("reviews", **BEHIND_WAYPOINT)
     apply(there, waypoint())
@@ -154,7 +154,7 @@ def _call(meshes, installed):
     _check_policies(there, west, front)
 
 
-def _check_narrow_names(meshes, installed):
+def _check_per_pod_names(meshes, installed):
     """Check the calls of ztunnels in the table of docs/apps/stateful-services.md."""
     east, west = meshes
     here = east.pod("data", "db", says="east", subdomain="db")

@@ -9,7 +9,7 @@ import ssl
 from contextlib import suppress
 
 from peerd.transport.http2 import identify
-from peerd.transport.tasks import Turns
+from peerd.transport.tasks import CallbackQueue
 from peerd.transport.tls import FixedTls, client_context, handshake_failure, server_context
 from peerd.transport.tls_protocol import TlsConnection
 from tests.fuzz.inputs import Script, piece
@@ -53,10 +53,10 @@ class End(asyncio.Protocol):
 
 async def play(script):
     mode = script.byte()
-    client = End(CLIENTS[mode % 3], server_side=False, turns=Turns() if mode & 8 else None)
+    client = End(CLIENTS[mode % 3], server_side=False, turns=CallbackQueue() if mode & 8 else None)
     hello = bytes(client.wire.sent) if mode & 16 else b""  # as if the lobby had read it
     del client.wire.sent[: len(hello)]
-    server = End(SERVERS[mode >> 5 & 1], server_side=True, turns=Turns(), received=hello)
+    server = End(SERVERS[mode >> 5 & 1], server_side=True, turns=CallbackQueue(), received=hello)
     is_harmed = False
     while script:
         step = script.byte()

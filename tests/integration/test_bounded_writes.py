@@ -6,7 +6,7 @@ in-memory API server and a real one.
 
 import pytest
 
-from peerd.derive.names.generated_names import detour_name
+from peerd.derive.names.generated_names import synthetic_waypoint_name
 from peerd.limits import KUBE_WRITES
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.routing import Health
@@ -120,7 +120,7 @@ async def test_deleting_a_peer_deletes_only_its_objects(either_api):
     lost = before.keys() - rig.api.objects.keys()
     assert {name.rpartition(".")[0] if plural == "workloadentries" else name for plural, _, name in lost} == {
         "autogen.west.shop.ratings", "autogen.west.shop.reviews", "autogen.shop.ratings",
-        detour_name("ratings.shop.mesh.internal"),
+        synthetic_waypoint_name("ratings.shop.mesh.internal"),
     }  # fmt: skip
     changed = {key[2].rpartition(".")[0] for key, tree in rig.api.objects.items() if before.get(key) != tree}
     assert changed <= {"autogen.north.shop.reviews"}, "only the peer that is left may change"

@@ -18,7 +18,7 @@ EAST_WEST = "istio-eastwest"
 EXPOSED = service("gateway", namespace=EAST_WEST, labels=OURS)
 EXPOSED["spec"]["selector"] = {"gateway.networking.k8s.io/gateway-name": "gateway"}
 LINK = remote_gateway("west", "west-net", "192.0.2.1")
-DETOUR = kube_object(
+SYNTHETIC_WAYPOINT = kube_object(
     "Gateway", "autogen-web", "shop", spec=LINK["spec"] | {"gatewayClassName": "peerd-detour"}
 )
 CA = kube_object("Secret", "cacerts", SYSTEM)
@@ -76,7 +76,7 @@ ATTEMPTS = {
     "annotate its proof": ("PATCH", own("Secret", "peerd-succession", annotations={"copy": "cacerts"}), ""),
     "let istiod run a Pod": ("PATCH", own("Gateway", "new", spec=INGRESS["spec"]), ""),
     "delete an ingress": ("DELETE", INGRESS, ""),
-    "write a detour": ("PATCH", DETOUR, ""),
+    "write a synthetic waypoint": ("PATCH", SYNTHETIC_WAYPOINT, ""),
     "delete a generated Service": ("DELETE", GENERATED, ""),
     "write a condition": ("PATCH", web_with(status={"conditions": [CONDITION]}), "status"),
     "expose a gateway": ("PATCH", EXPOSED, ""),
@@ -85,7 +85,7 @@ ATTEMPTS = {
     "delete istiod": ("DELETE", ISTIOD, ""),
     "delete a Service": ("DELETE", WEB, ""),
     "write a Service": ("PATCH", GENERATED, ""),
-    "write another class": ("PATCH", DETOUR | {"spec": LINK["spec"]}, ""),
+    "write another class": ("PATCH", SYNTHETIC_WAYPOINT | {"spec": LINK["spec"]}, ""),
     "label a Service": ("PATCH", web_with(labels={"istio.io/use-waypoint": "none"}), "status"),
     "read the CA": ("GET", CA, ""),
     "write the CA": ("PATCH", CA, ""),
@@ -102,7 +102,7 @@ ATTEMPTS = {
     ),
 }
 ALWAYS = {"write a condition", "write a snapshot", "write beside a user's label", "create a Lease of peerd"}
-ADDON = {"write its Secret", "write a detour"}
+ADDON = {"write its Secret", "write a synthetic waypoint"}
 AS_CA = {"read the CA", "create a CA", "write the roots"}
 
 

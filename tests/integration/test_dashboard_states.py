@@ -13,7 +13,7 @@ from peerd.derive.commit import Commit
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
-from peerd.model.routing import CallShare, ClusterRoute, PathQuality, Reason
+from peerd.model.routing import CallShare, ClusterShare, PathQuality, Reason
 from peerd.observe.page import pages
 from peerd.peering.core.session import PeerState
 from peerd.status.gateway_conditions import Path
@@ -83,11 +83,11 @@ async def test_each_reason_for_a_clusters_share_is_shown(browser, monkeypatch):
     async with Dashboard() as dashboard:
         served = dashboard.names.get(f"shop/{ORDINARY}")
         for reason in Reason:
-            route = ClusterRoute("west", str(WEST), CallShare(reason, 0, last=True))
+            call_share = ClusterShare("west", str(WEST), CallShare(reason, 0, last=True))
             clusters = tuple(replace(cluster, reason=reason) for cluster in served.clusters)
             names = Names(replace(served, clusters=clusters))
             monkeypatch.setattr(dashboard.names, "get", names.get)
-            commit = Commit(1, routes=(((f"shop/{ORDINARY}", route.peer), route),))
+            commit = Commit(1, call_shares=(((f"shop/{ORDINARY}", call_share.peer), call_share),))
             dashboard.history.committed(commit, is_starting=False)
             *_, of_name = [await show(browser, dashboard, query) for query in ("", PEER, NAME)]
             assert reason.replace("-", " ") in of_name.find(id="clusters").text

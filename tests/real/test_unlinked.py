@@ -37,7 +37,7 @@ def installation(tmp_path):
 def test_only_the_unlinked_cluster_loses_calls(installation, tmp_path):
     east, west, north = mesh = installation.clusters
     run, host = installation.operator.run, sample.host(sample.ONLY_WEST)
-    before, roots = unlinked.entrances(mesh), ca_of(west, tmp_path / "west").roots_pem
+    before, roots = unlinked.gateway_addresses(mesh), ca_of(west, tmp_path / "west").roots_pem
     with (
         unlinked.linked_again(run, mesh),
         calling(east, host, [west]) as linked,
@@ -48,7 +48,7 @@ def test_only_the_unlinked_cluster_loses_calls(installation, tmp_path):
         run("peerd multicluster link --from north --to west")
         at_once(installation.install, mesh)
         print(f"\nthe upgrade: east {linked.calls()}; north {norths.calls()}")
-        after = unlinked.entrances(mesh)
+        after = unlinked.gateway_addresses(mesh)
 
         began, renewed = time.monotonic(), renew_ca(installation, east)
         until(lambda: unlinked.status_at_gateway(west, east, renewed, roots, host) == 200, "west follows")

@@ -16,7 +16,7 @@ SECONDS = 10
 """So long after `unlink`, the cluster must be refused."""
 
 
-def entrances(clusters):
+def gateway_addresses(clusters):
     """Return what an upgrade must keep of the gateways' Services."""
     return [
         (

@@ -122,7 +122,7 @@ def test_a_dead_peer_may_stay_only_while_the_new_replicas_know_no_other(has_impo
         monkeypatch.setattr(Replica, "lose_disk", lambda _self: None)
     assert run_plan(plan, tmp_path, ca).failure is None
 
-    monkeypatch.setattr(Routing, "_pooled_route", lambda *_: USUAL)
+    monkeypatch.setattr(Routing, "_pooled_share", lambda *_: USUAL)
     broken = run_plan(plan, tmp_path, ca)
     assert broken.failure.guarantee == DEAD_PATHS
     seconds = int(re.search(r"cart.mesh of west, dead for (\d+) s", broken.failure.problem)[1])

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from peerd.addon.mirror_server.stored_renewals import StoredRenewals
+from peerd.addon.mirror_server.stored_reconnects import StoredReconnects
 from peerd.app.federation import Federation
 from peerd.model.routing import CallShare, Reason
 from peerd.peering.core.dead_connections import DeadConnections
@@ -104,13 +104,13 @@ def _takes_delay_for_death(_checks):
     ("broken", "fault", "guarantee", "text"),
     [
         (
-            (Routing, "_route_among_pools", lambda *_: CallShare(Reason.LOSSY)),
+            (Routing, "_share_among_pools", lambda *_: CallShare(Reason.LOSSY)),
             "half",
             LOSSY_PATHS,
             "has calls",
         ),
         (
-            (Routing, "_route_among_pools", lambda *_: CallShare(Reason.LOSSY, 0)),
+            (Routing, "_share_among_pools", lambda *_: CallShare(Reason.LOSSY, 0)),
             "35 %",
             LOSSY_PATHS,
             "has no calls",
@@ -119,9 +119,9 @@ def _takes_delay_for_death(_checks):
         ((loss, "CLEAN_SECONDS", 150.0), "half", LOSSY_PATHS, "has no calls"),
         ((DeadConnections, "note_silence", lambda *_: None), "firewall", DEAD_CONNECTIONS, ""),
         ((DeadConnections, "note_silence", lambda *_: None), "silence", DEAD_CONNECTIONS, ""),
-        ((Federation, "renew_connections", lambda *_, **__: 0), "replica", DEAD_CONNECTIONS, ""),
+        ((Federation, "replace_connections", lambda *_, **__: 0), "replica", DEAD_CONNECTIONS, ""),
         ((GatewayChecks, "is_cut", property(_takes_delay_for_death)), "slow", REST, "for 0 causes"),
-        ((StoredRenewals, "annotations", lambda *_: {}), "firewall", REST, "2 times for 1 causes"),
+        ((StoredReconnects, "annotations", lambda *_: {}), "firewall", REST, "2 times for 1 causes"),
     ],
 )
 def test_a_broken_peerd_is_noticed(broken, fault, guarantee, text, monkeypatch):

@@ -96,7 +96,7 @@ class Nodes:
             targets = proxy.request(client, "web.shop.svc.cluster.local", 80)
         except RefusedError:
             return set()
-        places = {place for target in targets for place in proxy.entrances(client, target.workload)}
+        places = {place for target in targets for place in proxy.gateway_addresses(client, target.workload)}
         return {host for host, port in places if port == NODE_PORT}
 
     async def expect(self, addresses, *, within=60):

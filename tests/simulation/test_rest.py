@@ -104,7 +104,7 @@ async def test_pauses_of_all_replicas_move_no_call_and_write_nothing(runs, pause
 @virtual
 async def test_two_gateways_without_reserve_do_not_break_in_turn_under_each_others_calls(reserve):
     def routes(_cluster):
-        return [Route("east", to, "s0", is_detour=False) for to in ("west", "north") if mesh.called(to)]
+        return [Route("east", to, "s0", is_synthetic=False) for to in ("west", "north") if mesh.called(to)]
 
     async with steady_mesh([{"east": 1, "west": 1, "north": 1}]) as mesh:
         mesh.world.validators.routes = routes

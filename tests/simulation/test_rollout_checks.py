@@ -16,7 +16,7 @@ from tests.simulation.seeds import SeedStep, make_ca, rollout_plan, run_plan
 
 
 def limits_the_rate_of_deletions(patch):
-    patch.setattr(ManagedObject, "is_paced", True)
+    patch.setattr(ManagedObject, "is_rate_limited", True)
 
 
 def gives_local_pods_no_weight(patch):

@@ -14,7 +14,7 @@ from tests.simulation.loop import run
 from tests.simulation.status_checks import FAILS, GREEN_SECONDS, MOVED, WORKS
 from tests.simulation.times import laws
 
-SERVICES = int(os.environ.get("PEERD_TEST_SERVICES", "110"))  # just so many that peerd paces its work
+SERVICES = int(os.environ.get("PEERD_TEST_SERVICES", "110"))  # just so many that peerd rate-limits its work
 # The Pods in east, west and north, and what becomes of the calls without north.
 SHAPES = [((0, 0, 2), FAILS), ((0, 2, 1), MOVED), ((2, 0, 1), MOVED), ((1, 1, 0), WORKS)]
 

@@ -57,22 +57,26 @@ async def test_slow_gateways_and_a_returning_peer_cause_little_work():
         del mesh.fabric.blocked["west"]
         work = await node.work_during(slow(0))
         verdicts.bound(
-            "west returns", work, runs=1.8 * move.runs, busiest_events=move.events * 50 / SERVICES, renewals=0
+            "west returns",
+            work,
+            runs=1.8 * move.runs,
+            busiest_events=move.events * 50 / SERVICES,
+            reconnects=0,
         )
 
         await mesh.wait(180)  # until that failure is forgiven
         work = await node.work_during(slow(25, "west", "north", delays=[8]))
-        verdicts.bound("both hang", work, runs=move.runs / 10, events=0, renewals=0, writes=40)
+        verdicts.bound("both hang", work, runs=move.runs / 10, events=0, reconnects=0, writes=40)
 
         work = await node.work_during(slow(60, "west", "north"))
-        most = {"runs": 4 * move.runs, "events": 3 * move.events, "renewals": 0, "writes": 80}
+        most = {"runs": 4 * move.runs, "events": 3 * move.events, "reconnects": 0, "writes": 80}
         also_status = most | {"runs": 5 * move.runs}  # that calls fail, and work again, is derived too
         verdicts.bound("both are slow", work, late_until=60 + 20, **also_status)
 
         work = await node.work_during(forget())
-        verdicts.bound("a firewall forgets", work, renewals=node.connections / 2, writes=30)
-        assert work.renewals >= node.connections / 2
-        verdicts.bound("peerd rolls", await node.work_during(replace_replicas()), renewals=0)
+        verdicts.bound("a firewall forgets", work, reconnects=node.connections / 2, writes=30)
+        assert work.reconnects >= node.connections / 2
+        verdicts.bound("peerd rolls", await node.work_during(replace_replicas()), reconnects=0)
 
         work = await node.work_during(slow(200, "west"))
         most |= {"writes": 2 * SERVICES + 80}  # this fault lasts, so the Services show it
@@ -96,7 +100,7 @@ async def test_a_waypoint_that_is_briefly_unready_causes_little_work():
         for cluster, pods in (("west", 1), ("east", 1), ("east", 0)):
             for ready in (pods, 2):
                 work = await node.work_during(set_ready(cluster, ready))
-                verdicts.bound(f"{ready} ready in {cluster}", work, events=0, renewals=0, writes=5)
+                verdicts.bound(f"{ready} ready in {cluster}", work, events=0, reconnects=0, writes=5)
 
         leave = await node.work_during(set_ready("west", 0))
         assert not mesh.called("west")
@@ -105,7 +109,7 @@ async def test_a_waypoint_that_is_briefly_unready_causes_little_work():
 
         mesh.fabric.blocked["west"] = "vanish"
         move = await node.work_during(mesh.wait(30))
-        most = {"events": 1.1 * move.events, "renewals": 0, "writes": 5}
+        most = {"events": 1.1 * move.events, "reconnects": 0, "writes": 5}
         verdicts.bound("0 ready in west", leave, **most)
         most["busiest_events"] = move.events * 102 / count  # they arrive in parts; about 100 never wait
         verdicts.bound("west's waypoint returns", back, **most)

@@ -8,7 +8,7 @@ from tests.simulation.times import laws
 from tests.simulation.times.runs import AFTER, Run
 from tests.simulation.times.scenes import scene_of
 
-SERVICES = 110  # just so many that peerd paces its work
+SERVICES = 110  # just so many that peerd rate-limits its work
 DRAIN, BOTH_DIE = 76, 37  # in mode addon; in mode standalone, with waypoints. Both have a slow bystander
 
 

@@ -69,11 +69,13 @@ def probes_are_slow(patch):
 
 @breaks(LAST_PATH, in_scenario=calls.all_blocked)
 def a_failing_cluster_is_always_dropped(patch):
-    def without_last_paths(routes, *args):
-        found = (routes(*args) or {}).items()
-        return {key: replace(to, route=CallShare(share=0)) if to.route.last else to for key, to in found}
+    def without_last_paths(shares, *args):
+        found = (shares(*args) or {}).items()
+        return {
+            key: replace(to, call_share=CallShare(share=0)) if to.call_share.last else to for key, to in found
+        }
 
-    wrap(patch, routing.Routing, "_routes", without_last_paths)
+    wrap(patch, routing.Routing, "_call_shares", without_last_paths)
 
 
 @breaks(HEALTHY_PATHS, LIVENESS, in_scenario=calls.blocked_port)

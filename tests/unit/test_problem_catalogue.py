@@ -28,10 +28,10 @@ def test_each_problem_has_a_test_that_provokes_it():
     assert set(PROBLEMS) - set(re.findall(r'"(\w+)"', str([*marks]))) == set()
 
 
-def test_codes_are_unique_and_each_placeholder_has_a_type():
+def test_codes_are_unique_and_each_variable_has_a_type():
     assert len(PROBLEMS) == sum(map(len, AREAS.values()))
     for code, problem in PROBLEMS.items():
-        assert len(get_args(vars(problem)["__orig_class__"])) == len(problem.placeholders), code
+        assert len(get_args(vars(problem)["__orig_class__"])) == len(problem.variables), code
 
 
 def test_the_reference_has_a_sentence_and_a_fix_for_each_problem():

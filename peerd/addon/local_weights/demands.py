@@ -108,7 +108,7 @@ class Demands:
             selectors=(Selector.SERVICE_ENTRY,) if for_envoys else (),
             entry_ports=self._entry_ports(ctx, name, info),
             subset_keys=_keys_of(subsets),
-            by_detour=name.is_mixed and not name.has_waypoint and not has_direct,
+            by_synthetic=name.is_mixed and not name.has_waypoint and not has_direct,
         )
         if name.is_ordinary and not name.has_waypoint:
             demand = replace(demand, selectors=(self._selector_for_ztunnels(ctx, demand), *demand.selectors))

@@ -64,7 +64,7 @@ class Demand(Record, frozen=True):
     selectors: tuple[Selector, ...]  # each needs an entry for each Pod
     entry_ports: tuple[tuple[int, str], ...]  # the number and name of each port of the ServiceEntry
     subset_keys: tuple[str, ...]  # the labels by which DestinationRules choose among the Pods
-    by_detour: bool  # ztunnels call the Pods through our gateway, whose weight needs no entry
+    by_synthetic: bool  # ztunnels call the Pods through our gateway, whose weight needs no entry
     obstacle: str = ""  # why some or all proxies cannot learn the weight
     only: tuple[LocalPod, ...] = ()  # if any, the other Pods get no entries yet
     is_counted_twice: bool = False  # our Service gives ztunnels the entries for Envoys beside their own

@@ -66,7 +66,7 @@ class ListedPods:
             selectors=(Selector.SERVICE_ENTRY,),
             entry_ports=tuple((port.number, port.name) for port in entry.ports),
             subset_keys=tuple(sorted({key for subset in subsets for key, _ in subset.labels})),
-            by_detour=False,
+            by_synthetic=False,
         )
         kinds = {pod.facts.shape: pod for pod in pods}.values()
         marks = (entry_labels(demand, pod, Selector.SERVICE_ENTRY) for pod in kinds)

@@ -23,7 +23,7 @@ from peerd.derive.names.generated_names import LOCAL, service_entry_name
 from peerd.limits import LOCAL_WEIGHT_ENTRIES
 from peerd.model.mirror import WEIGHTED
 
-_ADDRESSES_PER_ENTRY = 10  # a detour's weight consists of addresses in a mirror, which cost less
+_ADDRESSES_PER_ENTRY = 10  # a synthetic waypoint's weight consists of addresses in a mirror, which cost less
 _LINKS_PER_ENTRY = 10  # istiod computes each entry again for each mirror
 
 
@@ -89,9 +89,9 @@ class WeightedPods:
             return demand
         obstacle = f"the API server refuses them: {refusal.reason}"
         if not refusal.is_retrying:
-            # The weight of a detour needs no entry. If it went too, each retry would move calls.
+            # The weight of a synthetic waypoint needs no entry. If it went too, each retry would move calls.
             kept = replace(demand, selectors=(), obstacle=obstacle)
-            return kept if demand.by_detour else demand.refused(obstacle)
+            return kept if demand.by_synthetic else demand.refused(obstacle)
         is_written = all(len(self._written(ctx, demand, to)) == len(demand.pods) for to in demand.selectors)
         return demand if is_written else replace(demand, obstacle=obstacle, only=self._to_retry(ctx, demand))
 
@@ -123,7 +123,7 @@ class WeightedPods:
         replaces_pods = not demand.is_ordinary and 0 < len(demand.pods) <= 2 * len(of_entry)
         if not demand.is_ordinary:
             in_envoys = sum(of_entry) - len(demand.pods) if replaces_pods else 0
-            in_ztunnels = most if demand.by_detour else in_envoys
+            in_ztunnels = most if demand.by_synthetic else in_envoys
         targets = {target for pod in demand.pods if replaces_pods for target in pod.target_ports.items()}
         twice = min(most + len(demand.pods), sum(of_entry)) if demand.is_counted_twice else 0
         is_selected = all(key in demand.subset_keys for key, _ in demand.service.selector)
@@ -156,5 +156,5 @@ class WeightedPods:
 
 def _cost(demand: Demand) -> int:
     """Return as how many entries a demand counts."""
-    addresses = len(demand.pods) * demand.weight if demand.by_detour else 0
+    addresses = len(demand.pods) * demand.weight if demand.by_synthetic else 0
     return len(demand.pods) * len(demand.selectors) + ceil(addresses / _ADDRESSES_PER_ENTRY)

@@ -16,7 +16,7 @@ from peerd.addon.mirror_server.readers import IstiodReaders
 from peerd.addon.mirror_server.reconciler import SecretReconciler
 from peerd.addon.mirror_server.secret import LINKS, RETRIED, TAKEN, TO_RESTART, MirrorSecret, ReplicaReport
 from peerd.addon.mirror_server.store import MirrorStore
-from peerd.addon.mirror_server.stored_renewals import Renewals, StoredRenewals
+from peerd.addon.mirror_server.stored_reconnects import Reconnects, StoredReconnects
 from peerd.derive.commit import Commit
 from peerd.kube.lease import Permit
 from peerd.kube.watched_server import WatchedServer
@@ -61,7 +61,7 @@ class Mirrors:
         of_link: Callable[[ObjectKey], PeerSyncState],
         emit: Callable[[Sequence[Change]], None] = lambda _changes: None,
         exchange_probes: ExchangeNotes = lambda _notes, _now: ProbeNote(),
-        renewals: Renewals | None = None,
+        reconnects: Reconnects | None = None,
     ) -> None:
         self._config = config
         self._permit = permit
@@ -77,7 +77,7 @@ class Mirrors:
         self._reconciler = SecretReconciler(self.readers, clock)
         self.secret = MirrorSecret(server, mirror_secret(config.revision), self._secret_changed)
         self._probe_notes = ProbeNotes(self.secret, replica, exchange_probes)
-        self._renewals = renewals and StoredRenewals(self.secret, renewals)
+        self._reconnects = reconnects and StoredReconnects(self.secret, reconnects)
         self._api = MirrorApi(
             config.mirror_addr or ":0", self._store, self._peer_state, self._reconciler.began
         )
@@ -238,8 +238,8 @@ class Mirrors:
     def _secret_changed(self) -> None:
         """Pass a new version of the Secret to derivation, the reconciler, the readers and the API server."""
         self._emit_taken()
-        if self._renewals:
-            self._renewals.read()
+        if self._reconnects:
+            self._reconnects.read()
         self._reconciler.update(self.secret.entries, self.secret.metadata.annotations)
         self.readers.stored(self.secret.reports)
         self._api.accept(entry.credentials for entry in self.secret.entries.values() if entry)
@@ -340,7 +340,7 @@ class Mirrors:
             if self._clusters != self.secret.links:
                 annotations[LINKS] = msgspec.json.encode(self._clusters).decode()
             now = self._clock.monotonic()
-            annotations |= self._renewals.annotations(now) if self._renewals else {}
+            annotations |= self._reconnects.annotations(now) if self._reconnects else {}
             if self._reconciler.is_any_ignored() and now - self._retried_at > _RETRY:
                 # When a real remote secret goes, istiod takes its id from ours only after ours has changed.
                 annotations[RETRIED], self._retried_at = str(int(self._clock.time())), now

@@ -4,14 +4,14 @@ istiod reads each peer as a remote cluster, the peer's *mirror*. Routing has alr
 hostname's calls, and with which weight (`LoadAssignment`). This package expresses that as Services, Pods,
 EndpointSlices and Gateways, which peerd/addon/mirror_server then serves.
 Pods on our own network are mirrored with their real addresses.
-A peer in another network gets *placeholder* Pods, which istiod replaces with that peer's
+A peer in another network gets *synthetic* Pods, which istiod replaces with that peer's
 east-west gateway. istiod gives each address the weight 1, so a weight becomes a number of addresses.
 
 For example, `shop/reviews` has one ready Pod in east, and three in west, which is in another network. East's
 mirror of west then has these objects:
 
 - The Service `shop/reviews`, copied from east's own (services.py).
-- One placeholder Pod with the service account of west's Pods (placeholder_pods.py).
+- One synthetic Pod with the service account of west's Pods (synthetic_pods.py).
 - An EndpointSlice that lists this Pod under three addresses, for Envoys, and one with two addresses that
   name no Pod, for ztunnels. So both give west the weight 3.
 - Gateways with those addresses of west's gateway that answer probes (networks.py).

@@ -6,11 +6,11 @@ from typing import NamedTuple
 from peerd.addon.mirrors.networks import SpreadNetwork
 from peerd.limits import SPREAD_ENDPOINTS
 from peerd.model.address import Locality
-from peerd.model.federation import RENEWAL_PARTS
+from peerd.model.federation import RECONNECT_PARTS
 from peerd.model.record import Record
 
 _FEW_SIZES = 1, 2, 4, 7, 12, 20, 40, SPREAD_ENDPOINTS.value  # divisors of WEIGHT_FACTOR
-# By whether the peer's count and ours have reached an endpoint. Each renewal makes the subzone sort earlier.
+# By whether the peer's count and ours have reached an endpoint. A reconnect makes the subzone sort earlier.
 _SUBZONES = {(False, False): "gateway", (True, False): "fresh", (False, True): "anew", (True, True): "again"}
 
 
@@ -23,7 +23,7 @@ class EndpointGroup(NamedTuple):
 
     @property
     def suffix(self) -> str:
-        """The end of the name of its WorkloadEntry, which differs for each subzone of a renewal."""
+        """The end of the name of its WorkloadEntry, which differs for each subzone of a reconnect."""
         subzone = self.locality.subzone.partition("-")[0]
         return ".spread" if subzone == _SUBZONES[False, False] else f".{subzone}"
 
@@ -36,12 +36,12 @@ class Spread(Record, frozen=True):
     renewed_parts: int  # when it changes by one, they replace a quarter
     keeps_zone: bool  # a rule selects zones
     has_fallback: bool  # the gateway's plain endpoint stays, in case istiod lacks the others for a moment
-    own_parts: int = 0  # as `renewed_parts`, for our own renewals. In a sum, the two could cancel out
+    own_parts: int = 0  # as `renewed_parts`, for our own reconnects. In a sum, the two could cancel out
     rounds_up: bool = False  # only the networks of a few sizes exist
-    only_renews: bool = False  # a rule selects some of the peer's zones, so each keeps its plain endpoint
+    only_reconnects: bool = False  # a rule selects some of the peer's zones, so each keeps its plain endpoint
 
     def groups(self, cluster: str, plain: str, locality: Locality, weight: int) -> list[EndpointGroup]:
-        """Return one group with all endpoints of the gateway of the network *plain*, or two during a renewal.
+        """Return one group with all endpoints of the network *plain*'s gateway, or two during a reconnect.
 
         The second repeats the first ports in a subzone that sorts earlier. Envoy keeps the first of two equal
         addresses, and opens new connections to an endpoint whose subzone has changed.
@@ -54,17 +54,21 @@ class Spread(Record, frozen=True):
             return EndpointGroup(network, self._locality(locality, f"{subzone}-{self.generation}"), weight)
 
         theirs, ours = self.renewed_parts, self.own_parts
-        if theirs % RENEWAL_PARTS:  # while the peer's renewal is under way, ours takes a single step
-            ours = RENEWAL_PARTS * round(ours / RENEWAL_PARTS)
+        if theirs % RECONNECT_PARTS:  # while the peer's reconnect is under way, ours takes a single step
+            ours = RECONNECT_PARTS * round(ours / RECONNECT_PARTS)
         first = _SUBZONES[theirs > 0, ours > 0]
-        if not (parts := (theirs + ours) % RENEWAL_PARTS):
+        if not (parts := (theirs + ours) % RECONNECT_PARTS):
             return [group(first, self.endpoints, weight)]
-        moved = ceil(weight * parts / RENEWAL_PARTS)
+        moved = ceil(weight * parts / RECONNECT_PARTS)
         rest = group(
-            _SUBZONES[theirs == RENEWAL_PARTS, ours == RENEWAL_PARTS], self.endpoints, weight - moved
+            _SUBZONES[theirs == RECONNECT_PARTS, ours == RECONNECT_PARTS], self.endpoints, weight - moved
         )
-        renewed = group(first, ceil(self.endpoints * moved / weight), moved)
-        return [renewed._replace(weight=weight)] if renewed.network == rest.network else [rest, renewed]
+        reconnected = group(first, ceil(self.endpoints * moved / weight), moved)
+        return (
+            [reconnected._replace(weight=weight)]
+            if reconnected.network == rest.network
+            else [rest, reconnected]
+        )
 
     def fallback_locality(self, locality: Locality) -> Locality:
         """Return the locality of the gateway's single fallback endpoint.

@@ -67,7 +67,7 @@ def missing_entries(_ctx: Context, key: str, assignment: LoadAssignment) -> dict
             and not can_mirror(assignment.name, to)
         ):
             namespace, host = key.split("/")
-            where = f"Namespace/{namespace}" if target.is_detour else f"Service/{to.service.resource_name}"
+            where = f"Namespace/{namespace}" if target.is_synthetic else f"Service/{to.service.resource_name}"
             kind = (
                 AddonProblem.NearWaypointElsewhere
                 if assignment.name.selects_entries

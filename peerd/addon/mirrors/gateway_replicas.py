@@ -1,4 +1,4 @@
-"""Lists the Pods of our gateways that may carry connections, so that these are renewed when one goes."""
+"""Lists the Pods of our gateways that may carry connections, which are replaced when such a Pod goes."""
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine

@@ -35,7 +35,7 @@ from peerd.model.routing import REFUSALS, Reason
 from peerd.routing.traffic_distribution import fits_mirror
 
 _NETWORK = f"{PrivateNetwork.IDENTITIES}all"
-_LABELS = ((keys.TUNNEL, "http"),)  # as in placeholder_pods.py
+_LABELS = ((keys.TUNNEL, "http"),)  # as in synthetic_pods.py
 _FORBIDDEN = REFUSALS | {Reason.OTHER_POLICIES, Reason.WHOLE_PRINCIPAL}
 
 
@@ -58,7 +58,7 @@ def may_get_calls(key: str, peer: PeerAssignment) -> bool:
     Only its health, a drain or steering can then keep calls from it.
     """
     imported = peer.facts.imported  # while it has no ready Pod, its route names no other reason
-    is_forbidden = peer.route.reason in _FORBIDDEN or imported.refusal or imported.is_closed(key)
+    is_forbidden = peer.call_share.reason in _FORBIDDEN or imported.refusal or imported.is_closed(key)
     return peer.is_mirrored and peer.has_room and fits_mirror(imported) and not is_forbidden
 
 
@@ -135,7 +135,7 @@ def identity_objects(
     """
     if not identities:
         return {}
-    # placeholder_pods.py says why ztunnels must get no Pod behind a waypoint.
+    # synthetic_pods.py says why ztunnels must get no Pod behind a waypoint.
     for_ztunnels = not target.has_waypoint
     objects: dict[MirrorKey, Mirrored] = {(mirror, "services", target.namespace, target.name): target.service}
     endpoints = []

@@ -1,4 +1,4 @@
-"""The mirror that shows istiod our own gateway like a peer's, so that a detour can lead to the local Pods.
+"""The mirror that shows istiod our own gateway like a peer's, so that synthetic waypoints lead to our Pods.
 
 For ztunnels, all Pods of one mirror are in one network. So no other mirror can hold these endpoints.
 """
@@ -28,7 +28,7 @@ class LocalMirror:
         )
         self.objects = (
             engine.derive_many("our gateway in its mirror", address, _gateway),
-            engine.derive_many("local Pods in detours", assignments, _placeholder_pods),
+            engine.derive_many("local Pods in synthetic waypoints", assignments, _synthetic_pods),
         )
 
 
@@ -38,10 +38,11 @@ def _gateway(_ctx: Context, _key: str, address: NetworkGateway) -> dict[MirrorKe
     return {(LOCAL, "gateways", address.namespace, LOCAL_NETWORK): gateway}
 
 
-def _placeholder_pods(_ctx: Context, _key: str, assignment: LoadAssignment) -> dict[MirrorKey, Mirrored]:
-    """Return the detour of a mixed name, with the identities and the weight of the local Pods.
+def _synthetic_pods(_ctx: Context, _key: str, assignment: LoadAssignment) -> dict[MirrorKey, Mirrored]:
+    """Return the synthetic waypoint of a mixed name, with the identities and the weight of the local Pods.
 
-    They stay while no peer gets calls. So the detour still has an endpoint when its last peer fails.
+    They stay while no peer gets calls. So the synthetic waypoint still has an endpoint when its last peer
+    fails.
     """
     name, target = assignment.name, assignment.name.target
     if target is None or not name.in_local_mirror:

@@ -11,9 +11,9 @@ from peerd.addon.mirrors.gateway_entries import entry_selector, gateway_entries,
 from peerd.addon.mirrors.identities import IdentityMirror
 from peerd.addon.mirrors.local_mirror import LOCAL_NETWORK
 from peerd.addon.mirrors.networks import MirrorNetworks
-from peerd.addon.mirrors.placeholder_pods import PlaceholderPods
 from peerd.addon.mirrors.same_network_pods import SameNetworkPods, port_name
 from peerd.addon.mirrors.spreading import Spreading
+from peerd.addon.mirrors.synthetic_pods import SyntheticPods
 from peerd.addon.routing.assignment import LoadAssignment, MirroredAssignment, mirrored_assignments_of
 from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.subsets.records import PeerMembers
@@ -139,7 +139,7 @@ class MirrorContents:
         return {cluster: network for cluster, network in networks.items() if cluster in taken}
 
     def _objects(self, ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment) -> _Objects:
-        """Return one Service of a peer's mirror and, for a peer behind a gateway, its placeholder Pods."""
+        """Return one Service of a peer's mirror and, for a peer behind a gateway, its synthetic Pods."""
         key, service = _service_key(mirrored), mirrored.target.service
         if mirrored.peer.ztunnel_weight and mirrored.target.needs_entries(mirrored.peer.facts.imported):
             ports = tuple(replace(port, target=port.number) for port in service.ports)  # entries name no port
@@ -150,7 +150,7 @@ class MirrorContents:
             )
             if divided := ctx.same(self._subsets):
                 mirrored = replace(mirrored, peer=mirrored.peer.with_envoy(weight=divided.rest))
-            pods = PlaceholderPods(mirrored, self._mesh.of(ctx).network, istiods, ctx.same(self._spreads))
+            pods = SyntheticPods(mirrored, self._mesh.of(ctx).network, istiods, ctx.same(self._spreads))
             return {key: service, **pods.objects}
         ports = tuple(replace(port, target=port_name(port.number)) for port in service.ports)
         return {key: replace(service, ports=ports)}

@@ -70,7 +70,7 @@ def sidecar_network(cluster: str) -> str:
 
 
 def network_of_envoys(peer: PeerAssignment) -> str:
-    """Return the Istio network of the placeholder Pods that lead Envoys to a peer's gateway.
+    """Return the Istio network of the synthetic Pods that lead Envoys to a peer's gateway.
 
     It is the peer's real network, unless that is ours too, or Envoys use the local hop.
     """
@@ -374,7 +374,10 @@ def _needed_peers(assignment: LoadAssignment) -> Iterator[str]:
     """
     for peer in assignment.peers:
         is_called = (
-            peer.envoy.entry and peer.envoy.entry.is_selected and peer.route.is_called and not peer.route.last
+            peer.envoy.entry
+            and peer.envoy.entry.is_selected
+            and peer.call_share.is_called
+            and not peer.call_share.last
         )
         if is_called and peer.facts.imported.health in _MAY_BE_NEEDED:
             yield peer.cluster

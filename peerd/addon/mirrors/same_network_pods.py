@@ -211,7 +211,7 @@ def _service_pods(
             weight,
             peer.envoy.is_eligible and bool(in_envoys[pod.uid]),
             1 if counts_once else in_envoys[pod.uid],
-            not peer.route.left_by & Proxies.ZTUNNELS,
+            not peer.call_share.left_by & Proxies.ZTUNNELS,
         )
         for pod, weight in split_weight(peer.weight, pods, exact=True)
         if weight

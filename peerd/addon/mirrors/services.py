@@ -1,7 +1,8 @@
-"""Derives the Services to which mirrors add endpoints: our own global ones, and the detours of global names.
+"""Derives the Services to which mirrors add endpoints: our own global ones, and synthetic waypoints.
 
-A detour is a Service that exists only in the mirrors, and leads ztunnels to the peers of a global name. Both
-are made from our objects alone. So a peer cannot choose a name, label, port or address in a mirror.
+A synthetic waypoint is a Service that exists only in the mirrors, and leads ztunnels to the peers of a global
+name. Both are made from our objects alone. So a peer cannot choose a name, label, port or address in a
+mirror.
 """
 
 from peerd.addon.routing.assignment import MirrorTarget
@@ -13,20 +14,22 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.model.address import ip_text
-from peerd.model.generated import DetourGateway
+from peerd.model.generated import SyntheticWaypoint
 from peerd.model.keys import ISTIO_EXPORT_TO, USE_WAYPOINT
 from peerd.model.mirror import MirrorPort, MirrorService
 
-_DETOUR_PORT = MirrorPort("tcp-hbone", HBONE_PORT, HBONE_PORT)
+_SYNTHETIC_WAYPOINT_PORT = MirrorPort("tcp-hbone", HBONE_PORT, HBONE_PORT)
 
 
 class MirrorTargets:
     """Derives, for each hostname, the Service under which the mirrors list the peers' endpoints.
 
-    `table` and *detours* are keyed by `<namespace>/<hostname that callers use>`.
+    `table` and *synthetic* are keyed by `<namespace>/<hostname that callers use>`.
     """
 
-    def __init__(self, engine: Engine, given: GivenNames, detours: Collection[str, DetourGateway]) -> None:
+    def __init__(
+        self, engine: Engine, given: GivenNames, synthetic: Collection[str, SyntheticWaypoint]
+    ) -> None:
         self._hostnames = given.hostnames.table
         self._objects = given.inputs.services
         self._scope = IstiodScope(given)
@@ -34,7 +37,7 @@ class MirrorTargets:
         self.table = engine.union(
             "targets of mirrors",
             engine.derive("mirrored Services", names, self._of_service, joined=(self._hostnames,)),
-            engine.derive("mirrored detours", detours, self._of_detour),
+            engine.derive("mirrored synthetic waypoints", synthetic, self._of_synthetic_waypoint),
         )
 
     def _labels(self, ctx: Context, namespace: str) -> labels.Labels:
@@ -64,10 +67,12 @@ class MirrorTargets:
         )
         return MirrorTarget(name.namespace, name.name, service, has_waypoint=info.service.has_waypoint)
 
-    def _of_detour(self, ctx: Context, _key: str, detour: DetourGateway) -> MirrorTarget:
+    def _of_synthetic_waypoint(self, ctx: Context, _key: str, waypoint: SyntheticWaypoint) -> MirrorTarget:
         """Return the mirror-only Service through which ztunnels reach the peers of a global name.
 
         Its `exportTo: ~` hides it from Envoys. ztunnels ignore that field.
         """
-        service = MirrorService(self._labels(ctx, detour.namespace), (), (_DETOUR_PORT,), export_to="~")
-        return MirrorTarget(detour.namespace, detour.name, service, is_detour=True)
+        service = MirrorService(
+            self._labels(ctx, waypoint.namespace), (), (_SYNTHETIC_WAYPOINT_PORT,), export_to="~"
+        )
+        return MirrorTarget(waypoint.namespace, waypoint.name, service, is_synthetic=True)

@@ -134,11 +134,11 @@ def _pod_counts(peer: PeerAssignment, needs: _Needs) -> tuple[int, int, int, int
     """Return how many mirrored Pods one Service of a peer needs for each `_PodPurpose`.
 
     A further address in an EndpointSlice counts as a Pod. To spread requests, Envoys need one more Pod, and
-    a second one while they renew their connections. Each version needs these again, and a copy with labels.
+    a second one while they replace their connections. Each version needs these again, and a copy with labels.
     """
     for_sidecars = 1 + len(peer.envoy.sidecar_pods) if peer.envoy.sidecar_pods and not peer.is_direct else 0
     service, for_envoys = peer.facts.imported.service, int(peer.envoy.may_pass_peer_routes)
-    for_spreading = 2 if service.is_renewing else 1
+    for_spreading = 2 if service.is_reconnecting else 1
     if needs.spreading and peer.envoy.is_eligible and not peer.is_direct:
         for_envoys += for_spreading
     if peer.is_direct:

@@ -29,7 +29,7 @@ from peerd.derive.problems import keyed, some_of
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import RENEWAL_PARTS
+from peerd.model.federation import RECONNECT_PARTS
 from peerd.model.keys import SPREAD_REQUESTS
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record
@@ -68,7 +68,7 @@ class _SpreadDemand(Record, frozen=True):
     at_failover: int  # the limit counts these, so that a fail-over takes no endpoint from another name
     ports: int
     networks: tuple[str, ...]
-    needs_subzone: bool  # even a single endpoint gets peerd's locality, for renewals or outlier detection
+    needs_subzone: bool  # even a single endpoint gets peerd's locality, for reconnects or outlier detection
     obstacle: str  # why it gets only one endpoint
     owner: str
     keeps_connections: bool
@@ -190,7 +190,7 @@ class Spreading:
             selects_zones=any(area.zone for area in (*of_mesh, *(to for rule in rules for to in rule.areas))),
             distributes=bool(of_mesh) or any(rule.distributes for rule in rules),
             detects_outliers=any(rule.detects_outliers for rule in rules),
-            owner="" if traffic.renews_connections(ctx, namespace, host) else owner,
+            owner="" if traffic.replaces_connections(ctx, namespace, host) else owner,
         )
 
     def _within_limits(self, ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> _SpreadDemand:
@@ -202,14 +202,14 @@ class Spreading:
         return replace(demand, spread=replace(demand.spread, endpoints=endpoints, rounds_up=rounds_up))
 
     def _spread(self, ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> Spread | None:
-        """Return the demand's `Spread` with our own renewals, or None if the plain endpoint is enough."""
+        """Return the demand's `Spread` with our own reconnects, or None if the plain endpoint is enough."""
         spread, ours = demand.spread, ctx.same(self._given.inputs.renewed_parts)
         if ours and demand.gateway:
             spread = replace(spread, own_parts=ours)
         if demand.at_failover > 1 or demand.needs_subzone:
             return spread
-        is_renewed = demand.keeps_connections and (spread.renewed_parts or spread.own_parts)
-        return replace(spread, keeps_zone=True, only_renews=True) if is_renewed else None
+        is_reconnected = demand.keeps_connections and (spread.renewed_parts or spread.own_parts)
+        return replace(spread, keeps_zone=True, only_reconnects=True) if is_reconnected else None
 
     def _networks_up_to(
         self, ctx: Context, _key: object, largest: SpreadNetwork
@@ -243,7 +243,7 @@ def _demand(
             )
     obstacle = settings.obstacle or _obstacle(name, peer, settings.owners_rules)
     most = 1 if obstacle else SPREAD_ENDPOINTS.value
-    # No request uses such a WorkloadEntry, so a renewal would only cost writes.
+    # No request uses such a WorkloadEntry, so a reconnect would only cost writes.
     is_unused = peer.envoy.entry is not None and not peer.envoy.entry.is_selected
     generation, renewed_parts = ("0", 0) if is_unused else (behind.generation, behind.renewed_parts)
     return _SpreadDemand(
@@ -325,7 +325,9 @@ def _behind(peers: Sequence[PeerAssignment]) -> _Behind:
     services = [to.facts.imported.service for to in peers]
     zeros = [0] * len(peers)  # any change of the hash's input would replace all connections in an upgrade
     ways = [to.envoy.passes_peer_routes for to in peers]
-    shares = [to.weight and (to.route.share, to.route.part) for to in peers] if len(peers) > 1 else []
+    shares = (
+        [to.weight and (to.call_share.share, to.call_share.part) for to in peers] if len(peers) > 1 else []
+    )
     return _Behind(
         pods=max(to.ready_pods for to in peers),
         generation=xxh32_hexdigest(repr((zeros, ways, shares)).encode()),
@@ -335,8 +337,8 @@ def _behind(peers: Sequence[PeerAssignment]) -> _Behind:
 
 def _sum_of_counts(counts: Sequence[int]) -> int:
     """Return a count that each step of *counts* changes by one. The sums 5, 6 and 7 become 3, 2 and 1."""
-    parts = sum(counts) % (2 * RENEWAL_PARTS)
-    return min(parts, 2 * RENEWAL_PARTS - parts)
+    parts = sum(counts) % (2 * RECONNECT_PARTS)
+    return min(parts, 2 * RECONNECT_PARTS - parts)
 
 
 def _largest_networks(

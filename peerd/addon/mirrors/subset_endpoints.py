@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from peerd.addon.mirrors.endpoint_groups import EndpointGroup, Spread
 from peerd.addon.mirrors.labelled_pods import with_labelled_copy
-from peerd.addon.mirrors.placeholder_pods import repeat_endpoint
+from peerd.addon.mirrors.synthetic_pods import repeat_endpoint
 from peerd.addon.routing.assignment import PeerAssignment
 from peerd.addon.subsets.records import Member, SubsetAssignment, spread_key
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -60,7 +60,7 @@ class SubsetEndpoints:
         )
 
     def _mirrored(self, ctx: Context, key: str, subsets: SubsetAssignment) -> dict[MirrorKey, Mirrored]:
-        """Return placeholder Pods and an EndpointSlice for each group. Only Envoys get them."""
+        """Return synthetic Pods and an EndpointSlice for each group. Only Envoys get them."""
         name, objects = subsets.whole.name, dict[MirrorKey, Mirrored]()
         if (target := name.target) is None or not name.is_ordinary:
             return {}

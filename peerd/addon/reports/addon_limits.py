@@ -18,7 +18,7 @@ from peerd.derive.local.services import LOCAL_NODE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import PREFER_REGION, GlobalName, global_load_balancing
 from peerd.derive.names.istiod_scope import IstiodScope
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.names.sharing_advice import how_to_share, label_obstacle
 from peerd.derive.problems import keyed, some_of
@@ -105,7 +105,7 @@ class AddonLimits:
         )
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        if is_narrow(key):
+        if is_per_pod_or_cluster(key):
             return {}
         if scoped.reach.takeover and self._scope.is_global(ctx, scoped.info) and self._scope.lacks_rules(ctx):
             return self._lacks_scope_rule(ctx, scoped)
@@ -125,7 +125,7 @@ class AddonLimits:
                 [AddonProblem.IstiodIgnoresPeers(scoped.info.where, "metadata.labels", flags.problem)]
             )
         problems = keyed(self._of_labels(ctx, scoped))
-        if name is not None and self._scope.lacks_rules(ctx) and self._needs_detour(ctx, name):
+        if name is not None and self._scope.lacks_rules(ctx) and self._needs_synthetic_waypoint(ctx, name):
             problems |= self._lacks_scope_rule(ctx, scoped)
         if scoped.reach.takeover:
             problems |= keyed(self._of_ordinary_name(ctx, scoped.info))
@@ -140,8 +140,8 @@ class AddonLimits:
         config_map = self._mesh.source(ctx).replace("/", " ", 1)
         return keyed([AddonProblem.IstiodLacksScopeRule(scoped.info.where, "metadata.labels", config_map)])
 
-    def _needs_detour(self, ctx: Context, name: GlobalName) -> bool:
-        """Return whether ztunnels reach a global name's peers by a detour, which is a global Service."""
+    def _needs_synthetic_waypoint(self, ctx: Context, name: GlobalName) -> bool:
+        """Return whether ztunnels reach the peers by a synthetic waypoint, which is a global Service."""
         imports = self._names.imports_of(ctx, name.key)
         return not self._routing.has_waypoint(ctx, name.key) and not all(to.is_direct for to in imports)
 

@@ -65,7 +65,7 @@ class Backends:
         name, host, routed = assignment.name, key.partition("/")[2], ctx.same(self._routed)
         backends = routed.backends if routed else ()
         diverted_by = some_of(map(str, routed.routes)) if routed and routed.is_diverted else ""
-        if name.override_routes:  # while our waypoint is down, those of peers run their own routes
+        if name.override_shares:  # while our waypoint is down, those of peers run their own routes
             return RouteStatus(diverted_by, is_skipped=True)
         is_idle = bool(diverted_by) and all(self._unusable_peers(ctx, to) == {} for to in backends)
         if (subsets := ctx.get(self._subsets, key)) and subsets.cut_off:
@@ -123,14 +123,14 @@ class Backends:
         name, peers = assignment.name, sorted(peer.cluster for peer in _called_peers(assignment))
         is_here = name.cluster in assignment.fractions or (name.local_endpoints and not assignment.fractions)
         idle = [] if name.serves_locally else [name.cluster]
-        idle += sorted(to.cluster for to in assignment.routes if to.route.reason.is_of_pods)
-        moved = (to for to in assignment.routes if to.peer and to.route.effect is not Effect.NONE)
-        lossy = [to for to in assignment.routes if to.route.is_called_despite_loss]
+        idle += sorted(to.cluster for to in assignment.call_shares if to.call_share.reason.is_of_pods)
+        moved = (to for to in assignment.call_shares if to.peer and to.call_share.effect is not Effect.NONE)
+        lossy = [to for to in assignment.call_shares if to.call_share.is_called_despite_loss]
         return BackendStatus(
             host,
             clusters=some([_HERE, *peers] if is_here or not peers else peers, most=STATUS_NAMES.value),
             without_pods=tuple(idle[: STATUS_NAMES.value]),
-            faults=_describe({to.cluster: to.route for to in moved}),
+            faults=_describe({to.cluster: to.call_share for to in moved}),
             lossy=tuple(lossy[: STATUS_NAMES.value]),
         )
 
@@ -154,7 +154,7 @@ class Backends:
     def _unusable_peers(self, ctx: Context, backend: Backend) -> dict[str, CallShare] | None:
         """Return None if Envoys have a working endpoint for a backend, or else the peers that they lack.
 
-        These have matching Pods that Envoys do not get. Each comes with the route that says why.
+        These have matching Pods that Envoys do not get. Each comes with the share that says why.
         """
         if (cause := self._failure_of_subset(ctx, backend)) is not None:
             return {} if cause else None
@@ -166,8 +166,13 @@ class Backends:
         if has_ours or (name.serves_locally and not backend.subset):
             return None
         for peer in assignment.peers:
-            where, route = (peer.cluster, peer.facts.imported.origin.network), assignment.route(peer.link)
-            works = peer.route.effect is not Effect.FAILING and peer.facts.sync_gap is not Reason.NOT_TAKEN
+            where, call_share = (
+                (peer.cluster, peer.facts.imported.origin.network),
+                assignment.call_share(peer.link),
+            )
+            works = (
+                peer.call_share.effect is not Effect.FAILING and peer.facts.sync_gap is not Reason.NOT_TAKEN
+            )
             if (
                 works
                 and not peer.envoys_lack_family
@@ -175,7 +180,9 @@ class Backends:
             ):
                 return None
             if any(area.has(place, *where) for place in localities_of(peer.facts.imported)):
-                lost[peer.cluster] = CallShare(Reason.LEFT_OUT) if route.reason is Reason.SERVING else route
+                lost[peer.cluster] = (
+                    CallShare(Reason.LEFT_OUT) if call_share.reason is Reason.SERVING else call_share
+                )
         return lost
 
     def _check(self, ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
@@ -209,7 +216,9 @@ class Backends:
             ):
                 yield AddonProblem.SubsetMissesSidecars(*about)  # mirrors rename their network
             healthy = {
-                cluster: route for cluster, route in (lost or {}).items() if route.effect is Effect.NONE
+                cluster: call_share
+                for cluster, call_share in (lost or {}).items()
+                if call_share.effect is Effect.NONE
             }
             if backend.subset and backend.weight and healthy:
                 yield AddonProblem.SubsetGetsNoCalls(*about, _describe(healthy))
@@ -225,7 +234,7 @@ def _called_peers(assignment: LoadAssignment) -> list[PeerAssignment]:
     return [
         peer
         for peer in assignment.peers
-        if peer.envoy_localities and (peer.cluster in fractions or not fractions or peer.route.left_by)
+        if peer.envoy_localities and (peer.cluster in fractions or not fractions or peer.call_share.left_by)
     ]
 
 
@@ -244,4 +253,4 @@ def _routes_and_backends(
 
 def _describe(lost: dict[str, CallShare]) -> str:
     """Return words that say for each cluster why it gets no calls, such as "west is drained"."""
-    return some_of(f"{cluster} {route.reason.text}" for cluster, route in lost.items())
+    return some_of(f"{cluster} {call_share.reason.text}" for cluster, call_share in lost.items())

@@ -11,7 +11,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.bridge import Way
@@ -46,7 +46,7 @@ class IngressLimits:
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         service, problems = scoped.info.service, dict[str, Diagnostic]()
-        if is_narrow(key):
+        if is_per_pod_or_cluster(key):
             return {}
         hosts = [service.hostname]
         if scoped.definition is not None and scoped.has_global_names:
@@ -71,16 +71,17 @@ class IngressLimits:
 
     def _is_kept_away(self, ctx: Context, to: Import, key: str) -> bool:
         """Return whether the peer gets no requests of Envoys, because the owner has such a gateway."""
-        backend, route = self._routing.backends.get(ctx, to, key), self._routing.route(ctx, to, key)
+        backend, call_share = self._routing.backends.get(ctx, to, key), self._routing.call_share(ctx, to, key)
         return any(
-            each.stops_subsets and each not in route.failing for each in (backend.dangers if backend else ())
+            each.stops_subsets and each not in call_share.failing
+            for each in (backend.dangers if backend else ())
         )
 
     def _called(self, ctx: Context, info: ServiceInfo, host: str) -> list[Import]:
         """With `ingress-use-waypoint`, a gateway calls our waypoint, and the peers that stand in for it."""
         guarded = info.service.has_waypoint
         if guarded and info.service.ingress_use_waypoint:
-            return self._routing.waypoints.stand_ins(ctx, info)
+            return self._routing.waypoints.failovers(ctx, info)
         imports = self._names.offers_of(ctx, f"{info.object.namespace}/{host}")
         return [to for to in imports if to.admits_envoys(behind_our_waypoint=guarded)]
 

@@ -8,7 +8,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.istiod_flags import NEEDED_FLAGS
 from peerd.derive.local.mesh import ONLY, MeshFacts
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.derive.problems import keyed
 from peerd.model.address import Workload
@@ -75,7 +75,7 @@ class SidecarCallers:
         service = imported.service
         has_way = imported.bridged is not None or bool(imported.origin.sidecar_port and service.sidecars)
         is_reached = imported.is_direct or has_way
-        return () if is_reached or is_narrow(service.name) else (ONLY,)
+        return () if is_reached or is_per_pod_or_cluster(service.name) else (ONLY,)
 
     def _check(self, ctx: Context, namespace: str, _total: Total) -> dict[str, Diagnostic]:
         if ctx.get(self._has_any, ONLY) is None:

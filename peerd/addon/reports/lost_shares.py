@@ -84,7 +84,7 @@ def _why_errors_move_nothing(assignment: LoadAssignment, plan: SteeringPlan) -> 
         return None
     if any(to.is_rounded_away and to.envoy.is_eligible and to.has_room for to in assignment.peers):
         return "its share is rounded to 0", "give it a larger share, or run more Pods here"
-    if all(plan.routes[to.link].route.reason is Reason.NO_WEIGHT for to in waiting):
+    if all(plan.call_shares[to.link].call_share.reason is Reason.NO_WEIGHT for to in waiting):
         return None  # there is no standby, or this is the first step of a weighted rollout
     if all(to.is_direct for to in waiting):
         return "it is on our network", "use the traffic distribution PreferClose in place of the annotation"
@@ -112,7 +112,7 @@ def _on_other_kind_of_network(assignment: LoadAssignment) -> list[str]:
     if name.is_ordinary or name.has_waypoint:
         return []
     called = {peer.is_direct for peer in assignment.peers if peer.cluster in assignment.fractions}
-    return [to.cluster for to in assignment.peers if to.route.part and called == {not to.is_direct}]
+    return [to.cluster for to in assignment.peers if to.call_share.part and called == {not to.is_direct}]
 
 
 def _is_coarse(assignment: LoadAssignment, plan: SteeringPlan) -> bool:
@@ -121,11 +121,14 @@ def _is_coarse(assignment: LoadAssignment, plan: SteeringPlan) -> bool:
     A drain and `min-ready` are always rounded, and a peer that is left out has a reason of its own.
     """
     plain = Reason.SERVING, Reason.SMALL_SHARE, Reason.NO_WEIGHT
-    routes = *plan.routes.values(), *(to for to in assignment.routes if to.peer in plan.routes)
+    call_shares = (
+        *plan.call_shares.values(),
+        *(to for to in assignment.call_shares if to.peer in plan.call_shares),
+    )
     if (
         not assignment.fractions
         or assignment.name.preference.levels
-        or any(to.route.reason not in plain for to in routes)
+        or any(to.call_share.reason not in plain for to in call_shares)
     ):
         return False
     return any(abs(assignment.fractions.get(to, 0) - part) > _TOLERANCE for to, part in plan.parts.items())

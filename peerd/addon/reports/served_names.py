@@ -37,7 +37,7 @@ class IstiodServedNames(ServedNames):
 
     def _stages(self, key: str) -> dict[str, tuple[CallShare, ...]]:
         peers = assignment.peers if (assignment := self._assignments.get(key)) else ()
-        return {peer.link: (peer.facts.route, peer.route) for peer in peers}
+        return {peer.link: (peer.facts.call_share, peer.call_share) for peer in peers}
 
     def _fractions(self, key: str) -> dict[str, float] | None:
         return assignment.fractions if (assignment := self._assignments.get(key)) else None

@@ -43,7 +43,7 @@ class StandbyLoad:
             if local_pods and name.serves_locally
             else []
         )
-        info = ctx.get(self._given.hostnames.table, key) if larger and not name.override_routes else None
+        info = ctx.get(self._given.hostnames.table, key) if larger and not name.override_shares else None
         if info is None or _asks_for_standbys(name, ctx.get(self._steering, key)):
             return {}
         by_cause = defaultdict(list)
@@ -65,7 +65,7 @@ class StandbyLoad:
         imported, host = peer.facts.imported, info.service.hostname
         if cause := self._waypoints.standby_cause(ctx, info, imported, host):
             return cause
-        if dangers := peer.route.keeping_out:
+        if dangers := peer.call_share.keeping_out:
             return dangers[0].cause
         if peer.is_direct and not {pods.locality for pods in name.local_endpoints}.isdisjoint(
             localities_of(imported)

@@ -82,9 +82,13 @@ def _why_failing(assignment: SubsetAssignment, subset: LabelSubset) -> str:
     causes = []
     for each in assignment.peers:
         peer, members = each.peer, each.of(subset)
-        route = assignment.whole.route(peer.link)
+        route = assignment.whole.call_share(peer.link)
         is_ignored = peer.facts.sync_gap is Reason.NOT_TAKEN or route.reason is Reason.NO_SCOPE_RULE
-        if peer.route.effect is not Effect.FAILING and not is_ignored and any(to.weight for to in members):
+        if (
+            peer.call_share.effect is not Effect.FAILING
+            and not is_ignored
+            and any(to.weight for to in members)
+        ):
             return ""
         if obstacle := _obstacle(each, subset):
             causes.append(f"{peer.cluster} is left out, because {obstacle.cause}")

@@ -19,7 +19,7 @@ from peerd.model.dangers import Proxies
 from peerd.model.federation import Capacity, count_healthy
 from peerd.model.mirror import MirrorService
 from peerd.model.record import Record
-from peerd.model.routing import USUAL, CallShare, ClusterRoute, Reason
+from peerd.model.routing import USUAL, CallShare, ClusterShare, Reason
 from peerd.routing.steering_plan import SteeringPlan
 from peerd.routing.traffic_distribution import Preference
 from peerd.routing.weights import split_weight
@@ -33,13 +33,13 @@ class MirrorTarget(Record, frozen=True):
     namespace: str
     name: str
     service: MirrorService
-    is_detour: bool = False  # a helper Service for a global name, which only ztunnels call
+    is_synthetic: bool = False  # a helper Service for a global name, which only ztunnels call
     has_waypoint: bool = False  # only Envoys call its endpoints
 
     @property
     def is_headless(self) -> bool:
         """Whether it is a Service without a cluster IP, whose callers dial the addresses of Pods."""
-        return not self.is_detour and not self.service.addresses
+        return not self.is_synthetic and not self.service.addresses
 
     def needs_entries(self, to: Import) -> bool:
         """Return whether ztunnels need WorkloadEntries to call a peer on our network through its gateway.
@@ -95,10 +95,10 @@ class NameFacts(Record, frozen=True):
     preference: Preference
     plan: SteeringPlan | None
     hop: HopFacts | None  # None if this cluster has no hop
-    override_routes: tuple[ClusterRoute, ...]  # replace all routes while it is closed or our waypoint is down
+    override_shares: tuple[ClusterShare, ...]  # replace all shares while it is closed or our waypoint is down
     is_mixed: bool  # a global name that has peers beside its ready local Pods (mixed_names.py)
-    local_identities: tuple[str, ...]  # of the local Pods, if its detour could lead to them
-    in_local_mirror: bool  # its detour does lead to them, through our own gateway
+    local_identities: tuple[str, ...]  # of the local Pods, if its synthetic waypoint could lead to them
+    in_local_mirror: bool  # its synthetic waypoint does lead to them, through our own gateway
     istiod_has_local_mirror: bool
     subsets: tuple[LabelSubset, ...] = ()  # by Pod labels. They divide each peer's weight (addon/subsets)
     scale: int = 1  # of all weights, so that what a partial drain leaves is a whole number
@@ -156,16 +156,16 @@ class NameFacts(Record, frozen=True):
         has_peers = (
             self.is_ordinary or self.is_mixed or self.has_entries or self.target or not self.serves_locally
         )
-        return bool(has_peers or self.hop or self.override_routes or self.preference.scopes or self.subsets)
+        return bool(has_peers or self.hop or self.override_shares or self.preference.scopes or self.subsets)
 
 
 class PeerServiceFacts(Record, frozen=True):
     """What one peer offers for the hostname."""
 
     imported: Import
-    route: CallShare  # by `shares`
-    route_if_healthy: CallShare  # the route that it would have if all probes succeeded
-    endpoints: tuple[Workload, ...]  # the ready ones that this route leaves. They list only this hostname
+    call_share: CallShare  # by `shares`
+    share_if_healthy: CallShare  # the share that it would have if all probes succeeded
+    endpoints: tuple[Workload, ...]  # the ready ones that this share leaves. They list only this hostname
     sync_gap: Reason | None  # set while some or all istiods do not use the peer's mirror
     can_use_hop: bool  # the hop knows it, and only its health, a drain or steering could keep calls from it
     uses_hop: bool  # the calls to this peer go through the hop now
@@ -222,7 +222,7 @@ class PeerAssignment(Record, frozen=True):
     facts: PeerServiceFacts
     link: str
     cluster: str
-    route: CallShare
+    call_share: CallShare
     is_direct: bool  # `pods` are on our network. Otherwise they stand for those behind the peer's gateway
     pods: tuple[Workload, ...]
     is_mirrored: bool  # the peer's mirror lists the Service
@@ -248,7 +248,7 @@ class PeerAssignment(Record, frozen=True):
     @property
     def is_rounded_away(self) -> bool:
         """Whether steering gives the peer a share, but that is too small for the weight 1."""
-        return bool(self.route.part and self.pods) and not self.weight
+        return bool(self.call_share.part and self.pods) and not self.weight
 
     @property
     def envoys_lack_family(self) -> str:
@@ -274,7 +274,7 @@ class PeerAssignment(Record, frozen=True):
     @property
     def ztunnel_weight(self) -> int:
         """The peer's weight in ztunnels, which also count Pods that are mirrored only for their identity."""
-        if self.route.left_by & Proxies.ZTUNNELS:
+        if self.call_share.left_by & Proxies.ZTUNNELS:
             return 0
         return self.weight if self.is_direct or not self.weight else max(self.weight, self.min_pods)
 
@@ -319,12 +319,12 @@ class MirroredAssignment(Record, frozen=True):
 
 
 class LoadAssignment(Record, frozen=True):
-    """Where the calls of one hostname go. `fractions` and `routes` are about the calls of ambient Pods."""
+    """Where the calls of one hostname go. `fractions` and `call_shares` are about ambient callers."""
 
     name: NameFacts
     peers: tuple[PeerAssignment, ...]
-    fractions: dict[str, float]  # from 0 to 1, by cluster; empty while the hostname has `override_routes`
-    routes: tuple[ClusterRoute, ...]  # of the clusters that do not simply serve it
+    fractions: dict[str, float]  # from 0 to 1, by cluster; empty while the hostname has `override_shares`
+    call_shares: tuple[ClusterShare, ...]  # of the clusters that do not simply serve it
     other_shares: tuple[str, ...] = ()  # this and the next as in RouteStatus (subsets/envoy_shares.py)
     cut_off: str = ""
 
@@ -333,9 +333,9 @@ class LoadAssignment(Record, frozen=True):
         """Why Envoys call the peers' gateways directly although ztunnels use the hop, or else empty."""
         return max((peer.hop.bypass_reason for peer in self.peers), default="")
 
-    def route(self, link: str) -> CallShare:
+    def call_share(self, link: str) -> CallShare:
         """Return whether the peer behind *link* gets calls, and why. The empty link is this cluster."""
-        return next((to.route for to in self.routes if to.peer == link), USUAL)
+        return next((to.call_share for to in self.call_shares if to.peer == link), USUAL)
 
 
 def mirrored_assignments_of(

@@ -44,7 +44,7 @@ class IstiodRouting(Routing):
         port_plans = partial(IstiodPortPlans, merged=mixed.merged)
         super().__init__(engine, given, facts, backends, self.preferences, port_plans=port_plans)
         self.scales = engine.derive("scales of weights", self._drained, self._scale, joined=(self.decisions,))
-        self._of_sidecars = engine.memo("routes to sidecars", self._routes_to_sidecars)
+        self._of_sidecars = engine.memo("shares of sidecars", self._shares_of_sidecars)
 
     def is_idle(self, ctx: Context, host: str) -> bool:
         """Return whether *host* is a Service of this cluster without a ready endpoint."""
@@ -58,22 +58,22 @@ class IstiodRouting(Routing):
         plan = ctx.get(self.ports.table, key)
         return plan is not None and OWN_CLUSTER in plan.replaced
 
-    def unsteered_route(
+    def unsteered_share(
         self, ctx: Context, imported: Import, key: str, *, heeds_dangers: bool = False
     ) -> CallShare:
-        """Return the route that a peer would have without steering, if its import were this one."""
+        """Return the share that a peer would have without steering, if its import were this one."""
         backend, ports = self.backends.of(ctx, imported, key), ctx.get(self.ports.table, key)
         dangers = (ports.backend(backend) if ports else backend).dangers if heeds_dangers else ()
         backend = backend._replace(dangers=tuple(to for to in dangers if to.verdict is Verdict.STANDBY))
-        route = self._pooled_route(ctx, imported, key, backend)
-        return ports.route(backend.link, route) if ports else route
+        call_share = self._pooled_share(ctx, imported, key, backend)
+        return ports.call_share(backend.link, call_share) if ports else call_share
 
-    def route_to_sidecars(self, ctx: Context, imported: Import, key: str) -> CallShare:
+    def share_of_sidecars(self, ctx: Context, imported: Import, key: str) -> CallShare:
         """Return the share of a peer's Pods with a sidecar. Steering does not apply to them."""
         return ctx.ask(self._of_sidecars, key).get(imported.origin.peer, USUAL)
 
-    def waypoint_routes(self, ctx: Context, service: str, key: str) -> dict[str, CallShare]:
-        """Return each peer's route for the Service of a hostname's local waypoint, by link.
+    def waypoint_shares(self, ctx: Context, service: str, key: str) -> dict[str, CallShare]:
+        """Return each peer's share for the Service of a hostname's local waypoint, by link.
 
         Only these peers can take the calls while the local waypoint is down.
         """
@@ -81,12 +81,12 @@ class IstiodRouting(Routing):
         if info is None:
             return {}
         return {
-            imported.origin.peer: self.route(ctx, imported, waypoint)
+            imported.origin.peer: self.call_share(ctx, imported, waypoint)
             for waypoint in self._exports.services_of_waypoints(ctx, info)
             for imported in self._names.imports_of(ctx, waypoint)
         }
 
-    def _routes_to_sidecars(self, ctx: Context, key: str) -> dict[str, CallShare]:
+    def _shares_of_sidecars(self, ctx: Context, key: str) -> dict[str, CallShare]:
         if (name := ctx.get(self._names.names, key)) is None:
             return {}
         locate = self._preferences.locator(ctx, name)
@@ -96,14 +96,14 @@ class IstiodRouting(Routing):
         ]
         return shares(
             self._own_backend(ctx, name) + backends, Steering(min_ready=self.min_ready(ctx, key))
-        ).routes
+        ).call_shares
 
     def _scale(self, ctx: Context, _key: str, _drained: object) -> int | None:
         """Beside our Pods there is no scale, because these have the weight 1."""
         decision = ctx.same(self.decisions)
-        if decision is None or OWN_CLUSTER in decision.routes:
+        if decision is None or OWN_CLUSTER in decision.call_shares:
             return None
-        is_split = any(0 < route.share < WHOLE for route in decision.routes.values())
+        is_split = any(0 < call_share.share < WHOLE for call_share in decision.call_shares.values())
         return FINER if is_split and not decision.is_weighted else None
 
     def _compute_state(self, ctx: Context, place: tuple[str, str]) -> Reason:
@@ -116,7 +116,7 @@ class IstiodRouting(Routing):
         return is_selected and super()._has_endpoints(ctx, info, service, key)
 
     def _decide(self, ctx: Context, key: str, compared: object) -> dict[str, Decision]:
-        """Leave out the stand-in, because istiod serves the hostnames."""
+        """Leave out the failover waypoint, because istiod serves the hostnames."""
         return {name: to for name, to in super()._decide(ctx, key, compared).items() if name == key}
 
     def _beside_our_pods(self, ctx: Context, _info: ServiceInfo, key: str, steering: Steering) -> Steering:

@@ -52,11 +52,11 @@ class IstiodHopRoutes:
         own = self._local_export(ctx, assignment.name)
         usable = [peer for peer in peers if peer.facts.can_use_hop]
         if not usable and not own:  # our Pods have just returned, and some callers do not know that yet
-            usable = [peer for peer in peers if peer.route.reason is Reason.STANDBY]
+            usable = [peer for peer in peers if peer.call_share.reason is Reason.STANDBY]
         of_envoys = [(to.facts.imported, to.weight) for to in usable if to.envoy.is_eligible]
         of_ztunnels = [(to.facts.imported, to.ztunnel_weight) for to in usable]
         if has_waypoint:
-            of_ztunnels = list(self._stand_ins(ctx, name, imports))
+            of_ztunnels = list(self._failovers(ctx, name, imports))
         routes = {}
         for port in sorted({port.number for to in imports for port in to.service.ports}):
             usual = self._choices(ctx, port, None if has_waypoint else own, of_ztunnels)
@@ -72,7 +72,7 @@ class IstiodHopRoutes:
         has_way = is_straight and ctx.get(self._targets.known, OWN_CLUSTER)
         return export if export and export.capacity and has_way and not is_closed else None
 
-    def _stand_ins(
+    def _failovers(
         self, ctx: Context, name: GlobalName, imports: Sequence[Import]
     ) -> Iterator[tuple[Import, int]]:
         """Yield the peers whose waypoint may replace the local one for a hostname, each with its weight.
@@ -80,9 +80,9 @@ class IstiodHopRoutes:
         ztunnels ask the hop for a hostname behind a waypoint only when they call a peer's waypoint.
         """
         service = f"{name.namespace}/{name.name}"
-        routes = self._routing.waypoint_routes(ctx, service, name.key)
+        call_shares = self._routing.waypoint_shares(ctx, service, name.key)
         call_back = ctx.get(self._past.last_callers, service) or ()
-        is_split = any(0 < route.share < WHOLE for route in routes.values())
+        is_split = any(0 < call_share.share < WHOLE for call_share in call_shares.values())
         for to in imports:
             reaches_pods = count_healthy(to.service.capacity) or to.origin.peer in call_back
             if (
@@ -93,9 +93,9 @@ class IstiodHopRoutes:
                 or self._pod_policies.are_missing(ctx, to, name.key)
             ):
                 continue
-            route = routes.get(to.origin.peer, CallShare(share=0))
-            if route.share or to.replaces_waypoint:
-                yield to, weight_of(to, route, FINER if is_split else 1)
+            call_share = call_shares.get(to.origin.peer, CallShare(share=0))
+            if call_share.share or to.replaces_waypoint:
+                yield to, weight_of(to, call_share, FINER if is_split else 1)
 
     def _choices(
         self, ctx: Context, port: int, own: FederatedService | None, peers: Sequence[tuple[Import, int]]

@@ -41,7 +41,7 @@ from peerd.model.mirror import LOCAL
 from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, Health, Reason
 from peerd.routing.traffic_distribution import is_usable
-from peerd.routing.unusual_routes import routes_by_name
+from peerd.routing.unusual_shares import shares_by_name
 
 
 class LoadAssignments:
@@ -70,14 +70,16 @@ class LoadAssignments:
             "workloads of peers by name", workloads, _hostnames_if_ready, by_service
         )
         names = given.global_services
-        unusual = routes_by_name(engine, tables.routing)
-        self._routes = engine.index("routes of imports by name", unusual, lambda key, _route: key[:1])
+        unusual = shares_by_name(engine, tables.routing)
+        self._call_shares = engine.index(
+            "shares of imports by name", unusual, lambda key, _call_share: key[:1]
+        )
         joined = (
             tables.routing.plans,
             tables.routing.scales,
             tables.steering.table,
             tables.hop.names,
-            tables.override_routes,
+            tables.override_shares,
             targets,
             given.hostnames.table,
             tables.mixed.table,
@@ -95,40 +97,42 @@ class LoadAssignments:
             weights = ctx.same(local_weights)
             return self._assign(ctx, key, replace(name, local_weights=weights) if weights else name)
 
-        joined = self._routes, local_weights, self._tables.routing.ports.table
+        joined = self._call_shares, local_weights, self._tables.routing.ports.table
         return engine.derive("load assignments", self.facts, assign, joined=joined)
 
     def _assign(self, ctx: Context, key: str, name: NameFacts) -> LoadAssignment:
         """Collect what each peer offers for a hostname, and return the endpoints and weights that result."""
         names, tables = self._given.global_services, self._tables
-        routes = {to.peer: to.route for to in ctx.same(self._routes) or ()}
+        call_shares = {to.peer: to.call_share for to in ctx.same(self._call_shares) or ()}
         if not name.needs_peer_assignments:
             others = (to for to in ctx.find(names.definitions, key) if to.peer)
-            return assign_locally(name, [(to.cluster, to.peer, routes.get(to.peer, USUAL)) for to in others])
+            return assign_locally(
+                name, [(to.cluster, to.peer, call_shares.get(to.peer, USUAL)) for to in others]
+            )
         endpoints = defaultdict(list)
         for workload in ctx.find(self._endpoints, key):
             endpoints[workload.cluster_id].append(workload)
-        peers, by_waypoint = [], name.has_waypoint and not name.override_routes
+        peers, by_waypoint = [], name.has_waypoint and not name.override_shares
         plan = ctx.same(tables.routing.ports.table)
         for to in names.imports_of(ctx, key):
             origin, gap = to.origin, None
-            route = if_healthy = routes.get(origin.peer, USUAL)
-            is_steered = name.plan is not None and origin.peer in name.plan.routes
+            call_share = if_healthy = call_shares.get(origin.peer, USUAL)
+            is_steered = name.plan is not None and origin.peer in name.plan.call_shares
             if name.has_entries and origin.gateway_health is not Health.GOOD and not is_steered:
                 healthy = _as_if_healthy(to, origin.share)
-                if_healthy = tables.routing.unsteered_route(ctx, healthy, key, heeds_dangers=True)
+                if_healthy = tables.routing.unsteered_share(ctx, healthy, key, heeds_dangers=True)
             if name.is_ordinary or not to.is_direct:
                 gap = self._mirror_sync.gap(ctx, origin.cluster, by_waypoint=by_waypoint)
             can_use_hop = uses_hop = False
             if name.hop and ctx.get(tables.hop.known, origin.peer):
                 can_use_hop = (
                     is_usable(to)
-                    and tables.routing.unsteered_route(ctx, _as_if_healthy(to, WHOLE), key).share > 0
+                    and tables.routing.unsteered_share(ctx, _as_if_healthy(to, WHOLE), key).share > 0
                 )
                 uses_hop = ctx.get(tables.hop.in_use, origin.peer) is not None
             pods = tuple(endpoints[origin.cluster])
             family = self.families.missing_at(ctx, origin.peer)
-            facts = PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop, family)
+            facts = PeerServiceFacts(to, call_share, if_healthy, pods, gap, can_use_hop, uses_hop, family)
             peers.append(
                 replace(facts, lacks_main_port=True) if plan and origin.peer in plan.replaced else facts
             )
@@ -141,10 +145,10 @@ class LoadAssignments:
     def _name_facts(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:
         """Return the local facts that routing needs for a hostname; None if only this cluster serves it.
 
-        A mixed name keeps its facts without a peer, because ztunnels may still be on its detour.
+        A mixed name keeps its facts without a peer, because ztunnels may still be on its synthetic waypoint.
         """
         request = ctx.same(self._tables.mixed.table)
-        if not name.peers and request is None and ctx.same(self._tables.override_routes) is None:
+        if not name.peers and request is None and ctx.same(self._tables.override_shares) is None:
             return None
         given, tables, names = self._given, self._tables, self._given.global_services
         service, info = f"{name.namespace}/{name.name}", ctx.same(given.hostnames.table)
@@ -206,7 +210,7 @@ class LoadAssignments:
             scale=ctx.same(tables.routing.scales) or 1,
             is_steered=plan is not None or (policy is not None and policy.binds_us),
             hop=self._hop_facts(ctx, name, localities) if ctx.same(tables.hop.names) else None,
-            override_routes=ctx.same(tables.override_routes) or (),
+            override_shares=ctx.same(tables.override_shares) or (),
             is_mixed=request is not None,
             local_identities=identities,
             in_local_mirror=in_local_mirror,
@@ -217,12 +221,12 @@ class LoadAssignments:
         )
 
     def _local_identities(self, ctx: Context, service: str) -> tuple[str, ...]:
-        """Return the identities of the local Pods, if the hostname's detour could come to lead to them.
+        """Return the identities of the local Pods, if a synthetic waypoint could come to lead to them.
 
         ztunnels accept them in advance, or the first calls of a mixed name could fail.
         """
         target = ctx.same(self._targets)
-        if not (target and target.is_detour and ctx.get(self._local_gateway.address, ONLY)):
+        if not (target and target.is_synthetic and ctx.get(self._local_gateway.address, ONLY)):
             return ()
         export = ctx.get(self._tables.exports.table, service)
         return export.identities[: SELECTED_ACCOUNTS.value] if export else ()

@@ -1,9 +1,10 @@
 """Decides whether ztunnels may call the local Pods of a mixed name through our own east-west gateway.
 
-A ztunnel sends all calls of a hostname over its detour, or none, and a detour leads only to gateways. So the
-local Pods get their share through ours. The caller's mutual TLS still ends at the Pod, but the connection
-comes from the gateway's address. If that would matter to a policy, or the gateway fails, the name loses its
-detour, and ztunnels call only the local Pods again. The gateway itself enforces the callers' egress policies.
+A ztunnel sends all calls of a hostname over its synthetic waypoint, or none, and a synthetic waypoint leads
+only to gateways. So the local Pods get their share through ours. The caller's mutual TLS still ends at the
+Pod, but the connection comes from the gateway's address. If that would matter to a policy, or the gateway
+fails, the name loses its synthetic waypoint, and ztunnels call only the local Pods again. The gateway itself
+enforces the callers' egress policies.
 """
 
 from collections.abc import Iterator
@@ -19,7 +20,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.refusals import policy_names
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.gateways.own_gateway import ASK_OPERATOR, probe_targets
-from peerd.derive.imports.entrances import hbone_port
+from peerd.derive.imports.gateway_addresses import hbone_port
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
@@ -29,7 +30,7 @@ from peerd.derive.problems import keyed, some_of
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway, count_healthy
-from peerd.model.generated import DetourGateway
+from peerd.model.generated import SyntheticWaypoint
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.addon import AddonProblem
 
@@ -49,11 +50,11 @@ class LocalGateway:
         engine: Engine,
         given: GivenWorkloads,
         tables: IstiodTables,
-        detours: Collection[str, DetourGateway],
+        synthetic: Collection[str, SyntheticWaypoint],
     ) -> None:
         self._given, self._exports, self._own = given, tables.exports, given.own_gateway
         self._requests, self._plans = tables.mixed.table, tables.routing.plans
-        asked = engine.derive("detours that a Service asks for", detours, self._if_asked_for)
+        asked = engine.derive("synthetic waypoints that a Service asks for", synthetic, self._if_asked_for)
         is_needed = engine.distinct("whether a name may need our gateway", (asked,), lambda _: [ONLY])
         path = engine.derive("addresses of our gateway", is_needed, self._find_path)
         self.address = engine.derive("Service of our gateway", path, self._for_ztunnels)
@@ -80,7 +81,7 @@ class LocalGateway:
         yield engine.derive_many("mixed names at a silent replica", self._requests, failures)
         yield self.egress.diagnostics(engine, self.obstacles)
 
-    def _if_asked_for(self, ctx: Context, key: str, _detour: DetourGateway) -> bool | None:
+    def _if_asked_for(self, ctx: Context, key: str, _waypoint: SyntheticWaypoint) -> bool | None:
         """Return True if a local Service has asked for the global name *key*, or else None."""
         names = self._given.global_services
         name = ctx.get(names.names, key)

@@ -9,7 +9,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.sharing_advice import how_to_share
 from peerd.model.keys import DISTRIBUTION
 from peerd.model.record import Record
@@ -80,7 +80,11 @@ class MixedNames:
         The annotations of a Service that has only `istio.io/global` are meant for its ordinary name.
         """
         names, service = self._names, f"{name.namespace}/{name.name}"
-        if ctx.same(self._hostnames) or is_narrow(service) or not names.is_asked_for(ctx, service):
+        if (
+            ctx.same(self._hostnames)
+            or is_per_pod_or_cluster(service)
+            or not names.is_asked_for(ctx, service)
+        ):
             return None
         info, scoped = names.own_service(ctx, name), ctx.get(names.scoped, service)
         if not (info and scoped and scoped.definition) or info.service.load_balancing == LOCAL_NODE:

@@ -55,7 +55,7 @@ class IstiodPreferences(Preferences):
         """
         if own is None:
             own, scopes = self._names.own_service(ctx, name), scopes_of(self._mixed.distribution(ctx, name))
-            # Its ServiceEntry has PreferClose or Any. With a peer on our network, ztunnels take no detour.
+            # Its ServiceEntry has PreferClose or Any. A peer on our network needs no synthetic waypoint.
             prefers_network = not (is_mixed or (own and waypoints_of(own)))
             levels = 3 if scopes and not (plan and plan.weighted) else int(prefers_network)
             scopes = scopes if Scope.REGION in scopes else ()

@@ -15,53 +15,57 @@ from peerd.model.dangers import Proxies
 from peerd.model.federation import count_healthy
 from peerd.model.printable import some
 from peerd.model.record import shared
-from peerd.model.routing import OWN_CLUSTER, USUAL, WHOLE, CallShare, ClusterRoute, Reason
+from peerd.model.routing import OWN_CLUSTER, USUAL, WHOLE, CallShare, ClusterShare, Reason
 from peerd.routing.traffic_distribution import matching_levels
 
 _STANDBY_PART = 0.01  # a peer that stands by with a tiny weight gets less than this
 
 
 def with_real_shares(name: NameFacts, peers: list[PeerAssignment]) -> LoadAssignment:
-    """Return the finished assignment: the *peers*, each cluster's fraction of the calls, and its route."""
-    fractions = {} if name.override_routes else _call_fractions(name, peers)
-    routes = name.override_routes or tuple(_effective_routes(name, peers, fractions))
-    routes, cut_off = _mark_unsynced_mirrors(name, peers, routes), ""
-    called = [to.envoy_ports for to in peers if to.cluster in fractions or to.route.left_by]
+    """Return the finished assignment: the *peers*, each cluster's fraction of calls, and its `CallShare`."""
+    fractions = {} if name.override_shares else _call_fractions(name, peers)
+    call_shares = name.override_shares or tuple(_effective_shares(name, peers, fractions))
+    call_shares, cut_off = _mark_unsynced_mirrors(name, peers, call_shares), ""
+    called = [to.envoy_ports for to in peers if to.cluster in fractions or to.call_share.left_by]
     if called and not name.serves_locally and (lost := sorted(name.needed_ports.difference(*called))):
         cut_off = (
             f"calls to port {some([str(to) for to in lost])} fail until a cluster that gets calls serves it"
         )
-    return LoadAssignment(name, tuple(peers), fractions, routes, cut_off=cut_off)
+    return LoadAssignment(name, tuple(peers), fractions, call_shares, cut_off=cut_off)
 
 
 def with_fractions(
     assignment: LoadAssignment, fractions: dict[str, float], known: set[str], *, has_numbers: bool
 ) -> LoadAssignment:
-    """Return an *assignment* whose routes show these *fractions*, in place of those of its weights.
+    """Return an *assignment* whose `call_shares` show these *fractions*, in place of those of its weights.
 
     Proxies have endpoints of the *known* clusters, but may prefer nearer ones.
     """
-    routes = []
+    call_shares = []
     for cluster, link in (
         (assignment.name.cluster, OWN_CLUSTER),
         *((to.cluster, to.link) for to in assignment.peers),
     ):
-        route = assignment.route(link)
+        call_share = assignment.call_share(link)
         if cluster in fractions:
-            reason = Reason.SERVING if route.reason in {Reason.FARTHER, Reason.SMALL_SHARE} else route.reason
-            route = replace(
-                route,
+            reason = (
+                Reason.SERVING
+                if call_share.reason in {Reason.FARTHER, Reason.SMALL_SHARE}
+                else call_share.reason
+            )
+            call_share = replace(
+                call_share,
                 reason=reason,
-                share=route.share or WHOLE,
+                share=call_share.share or WHOLE,
                 part=fractions[cluster] if has_numbers else None,
             )
-        elif cluster in assignment.fractions and cluster in known and route.reason is Reason.SERVING:
-            route = CallShare(Reason.FARTHER, route.share)
+        elif cluster in assignment.fractions and cluster in known and call_share.reason is Reason.SERVING:
+            call_share = CallShare(Reason.FARTHER, call_share.share)
         elif cluster in assignment.fractions:
             # This cluster only stands by, because it has lost no Pods.
-            route = replace(route, part=0) if link else CallShare(Reason.STANDBY, part=0)
-        routes += [ClusterRoute(cluster, link, route)] if route != USUAL else []
-    return replace(assignment, fractions=fractions, routes=tuple(routes))
+            call_share = replace(call_share, part=0) if link else CallShare(Reason.STANDBY, part=0)
+        call_shares += [ClusterShare(cluster, link, call_share)] if call_share != USUAL else []
+    return replace(assignment, fractions=fractions, call_shares=tuple(call_shares))
 
 
 def _is_out_of_scope(name: NameFacts, peer: PeerAssignment) -> bool:
@@ -85,12 +89,14 @@ def _effective_weight(name: NameFacts, peer: PeerAssignment) -> int:
         return 0
     if name.has_waypoint:
         return peer.envoy.entry.weight if peer.envoy.entry and not peer.hop.balances else peer.weight
-    if name.is_mixed and not (name.local_weights.replaces_pods if peer.is_direct else _has_detour(name)):
+    if name.is_mixed and not (
+        name.local_weights.replaces_pods if peer.is_direct else _has_synthetic_waypoint(name)
+    ):
         return 0
     return peer.ztunnel_weight if peer.is_mirrored or peer.is_direct else 0
 
 
-def _has_detour(name: NameFacts) -> bool:
+def _has_synthetic_waypoint(name: NameFacts) -> bool:
     """Return whether ztunnels can call both the local Pods of a mixed name and peers behind gateways."""
     return name.in_local_mirror and name.istiod_has_local_mirror
 
@@ -115,7 +121,7 @@ def weights_for_caller(name: NameFacts, peers: Sequence[PeerAssignment], caller:
         elif weight:
             endpoints.append((0, peer.cluster, weight))
     if name.is_mixed and not name.has_waypoint and any(not level for level, _, _ in endpoints):
-        direct = {peer.cluster for peer in peers if peer.is_direct}  # a detour leads only to gateways
+        direct = {peer.cluster for peer in peers if peer.is_direct}  # no synthetic waypoint leads there
         endpoints = [endpoint for endpoint in endpoints if endpoint[1] not in direct]
     weights: dict[str, int] = defaultdict(int)
     nearest = min(name.preference.levels, max(endpoints)[0]) if endpoints else 0
@@ -135,7 +141,7 @@ def _call_fractions(name: NameFacts, peers: list[PeerAssignment]) -> dict[str, f
         total = sum(weights.values()) * len(callers)
         for cluster, weight in weights.items():
             fractions[cluster] += weight / total
-    waiting = {peer.cluster for peer in peers if peer.has_lower_priority or not peer.route.is_called}
+    waiting = {peer.cluster for peer in peers if peer.has_lower_priority or not peer.call_share.is_called}
     return {
         to: fraction for to, fraction in fractions.items() if fraction >= _STANDBY_PART or to not in waiting
     }
@@ -147,83 +153,89 @@ def _stays_in_cluster(name: NameFacts) -> bool:
     That is so with `internalTrafficPolicy: Local`, and for a global name that local Pods serve, unless it is
     mixed. Without a waypoint, ztunnels then also need the way through our own gateway, or our Pods' entries.
     """
-    mixes = name.is_mixed and (name.has_waypoint or _has_detour(name) or name.local_weights.replaces_pods)
+    mixes = name.is_mixed and (
+        name.has_waypoint or _has_synthetic_waypoint(name) or name.local_weights.replaces_pods
+    )
     return name.preference.stays_on_node or (name.serves_locally and not name.is_ordinary and not mixes)
 
 
-def _effective_routes(
+def _effective_shares(
     name: NameFacts, peers: list[PeerAssignment], fractions: Mapping[str, float]
-) -> Iterator[ClusterRoute]:
-    """Yield the route of each cluster, corrected by the *fractions* of calls that it really gets."""
-    own = name.plan.routes[OWN_CLUSTER].route if name.plan and OWN_CLUSTER in name.plan.routes else USUAL
+) -> Iterator[ClusterShare]:
+    """Yield the share of each cluster, corrected by the *fractions* of calls that it really gets."""
+    own = (
+        name.plan.call_shares[OWN_CLUSTER].call_share
+        if name.plan and OWN_CLUSTER in name.plan.call_shares
+        else USUAL
+    )
     if name.serves_locally:
         fraction = fractions.get(name.cluster)
-        yield ClusterRoute(
+        yield ClusterShare(
             name.cluster,
             OWN_CLUSTER,
             _with_fraction(own, fraction) if fraction else CallShare(Reason.FARTHER),
         )
     for peer in peers:
-        route = peer.route
+        call_share = peer.call_share
         if peer.cluster in fractions:
-            route = _with_fraction(route, fractions[peer.cluster])
-        elif route.is_called:
-            route = _route_without_calls(name, peer)
+            call_share = _with_fraction(call_share, fractions[peer.cluster])
+        elif call_share.is_called:
+            call_share = _share_without_calls(name, peer)
             if _is_out_of_scope(name, peer) and not _stays_in_cluster(name):
-                route = CallShare(Reason.NO_SCOPE_RULE, 0, last=not fractions)
-        yield ClusterRoute(peer.cluster, peer.link, route)
+                call_share = CallShare(Reason.NO_SCOPE_RULE, 0, last=not fractions)
+        yield ClusterShare(peer.cluster, peer.link, call_share)
 
 
-def _with_fraction(route: CallShare, fraction: float) -> CallShare:
-    """Return the route with its real *fraction* of the calls, if steering or a partial drain sets one.
+def _with_fraction(call_share: CallShare, fraction: float) -> CallShare:
+    """Return the share with its real *fraction* of the calls, if steering or a partial drain sets one.
 
-    Other routes stay without a number, because it would change the status with each Pod.
+    Other shares stay without a number, because it would change the status with each Pod.
     """
-    if route.part is None and (route.reason is not Reason.DRAINED or route.last):
-        return route
-    return replace(route, share=route.share or WHOLE, part=fraction)
+    if call_share.part is None and (call_share.reason is not Reason.DRAINED or call_share.last):
+        return call_share
+    return replace(call_share, share=call_share.share or WHOLE, part=fraction)
 
 
-def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> CallShare:
-    """Return a route that says why a peer gets no calls, although `shares` gives it some."""
+def _share_without_calls(name: NameFacts, peer: PeerAssignment) -> CallShare:
+    """Return a share that says why a peer gets no calls, although `shares` gives it some."""
     if name.preference.stays_on_node and not name.serves_locally:
         return CallShare(Reason.LEFT_OUT, 0)
     if name.istiod_has_flags and (peer.has_lower_priority or _stays_in_cluster(name)):
-        return CallShare(Reason.FARTHER, peer.route.share)
-    if peer.route.left_by & Proxies.ZTUNNELS:
-        return CallShare(Reason.STANDBY, 0, dangers=peer.route.dangers, left_by=peer.route.left_by)
+        return CallShare(Reason.FARTHER, peer.call_share.share)
+    if peer.call_share.left_by & Proxies.ZTUNNELS:
+        return CallShare(Reason.STANDBY, 0, dangers=peer.call_share.dangers, left_by=peer.call_share.left_by)
     if _effective_weight(name, peer):
         is_taken = peer.facts.sync_gap is not Reason.NOT_TAKEN  # otherwise the next rule gives the reason
-        return CallShare(Reason.FARTHER, peer.route.share) if is_taken else peer.route
+        return CallShare(Reason.FARTHER, peer.call_share.share) if is_taken else peer.call_share
     is_rounded_away = peer.has_room and peer.pods and not peer.weight and name.local_endpoints
-    if is_rounded_away and peer.route.reason is Reason.DRAINED:
+    if is_rounded_away and peer.call_share.reason is Reason.DRAINED:
         return CallShare(Reason.DRAINED, 0, part=0)
     # If proxies prefer near endpoints, no weight would help a peer behind a gateway.
     reason = Reason.FARTHER if name.preference.levels and not peer.is_direct else Reason.SMALL_SHARE
-    return CallShare(reason if is_rounded_away and peer.route.part else Reason.LEFT_OUT, 0)
+    return CallShare(reason if is_rounded_away and peer.call_share.part else Reason.LEFT_OUT, 0)
 
 
 def _mark_unsynced_mirrors(
-    name: NameFacts, peers: list[PeerAssignment], routes: Sequence[ClusterRoute]
-) -> tuple[ClusterRoute, ...]:
-    """Mark the routes of peers whose mirror istiod does not use, and return all routes that are unusual.
+    name: NameFacts, peers: list[PeerAssignment], call_shares: Sequence[ClusterShare]
+) -> tuple[ClusterShare, ...]:
+    """Mark the shares of peers whose mirror istiod does not use, and return all shares that are unusual.
 
     A peer gets calls only from proxies whose istiod has synced its mirror.
     """
     gaps = {peer.link: peer.facts.sync_gap for peer in peers}
     noted = []
-    for to in routes:
-        route, gap = to.route, gaps.get(to.peer)
-        if gap is Reason.NOT_TAKEN and route.is_called:
-            is_last = all(gaps.get(other.peer) is gap for other in routes if other.route.is_called)
-            route = CallShare(gap, 0, last=is_last)
-        elif gap is not None and route.is_called and not route.last:
-            route = replace(route, reason=gap)
+    for to in call_shares:
+        call_share, gap = to.call_share, gaps.get(to.peer)
+        if gap is Reason.NOT_TAKEN and call_share.is_called:
+            is_last = all(gaps.get(other.peer) is gap for other in call_shares if other.call_share.is_called)
+            call_share = CallShare(gap, 0, last=is_last)
+        elif gap is not None and call_share.is_called and not call_share.last:
+            call_share = replace(call_share, reason=gap)
         if (
-            name.override_routes
-            or route.reason is not Reason.SERVING
-            or route.part is not None
-            or route.dangers
+            name.override_shares
+            or call_share.reason is not Reason.SERVING
+            or call_share.part is not None
+            or call_share.dangers
         ):
-            noted.append(shared(replace(to, route=route)))
+            noted.append(shared(replace(to, call_share=call_share)))
     return tuple(noted)

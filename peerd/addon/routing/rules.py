@@ -1,6 +1,6 @@
 """Encodes the shares of one hostname for the proxies of an istiod (`--mode=addon`).
 
-`assign_load` begins with each peer's route by `shares`, and adds what istiod can and cannot express.
+`assign_load` begins with each peer's share by `shares`, and adds what istiod can and cannot express.
 Mirrors, WorkloadEntries, the hop, the status and `explain` only read its result.
 docs/internals/routing.md lists the rules in their order.
 
@@ -37,7 +37,7 @@ from peerd.model.federation import count_healthy
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.mirror import weight_divisor
 from peerd.model.record import shared
-from peerd.model.routing import WHOLE, CallShare, ClusterRoute, Reason
+from peerd.model.routing import WHOLE, CallShare, ClusterShare, Reason
 from peerd.routing.traffic_distribution import (
     fits_mirror,
     lower_priority_peers,
@@ -48,7 +48,7 @@ from peerd.routing.weights import ALL_PEERS, split_weight, weight_of
 _BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
 _NEAREST = 10_000  # the weight in an entry of each Pod of the nearest peers
 _NEARER = 30  # that of a farther peer in our region; one in another region has 1
-_IN_UNUSED_DETOUR = 2  # peers
+_IN_UNUSED_WAYPOINT = 2  # peers
 _STILL_WORKS = Reason.DRAINED, Reason.RECOVERING, Reason.STANDBY, Reason.NO_WEIGHT
 
 
@@ -70,7 +70,7 @@ def assign_load(
     peers = _shrink_standby_weights(name, peers)
     peers = [_keep_localities(name, peer) for peer in peers]
     peers = _assign_workload_entries(name, peers)
-    peers = _limit_mirrors_of_unused_detour(name, peers)
+    peers = _limit_mirrors_of_unused_waypoint(name, peers)
     peers = [fit(peer) if fit and peer.is_mirrored else peer for peer in peers]
     return with_real_shares(name, peers)
 
@@ -78,15 +78,19 @@ def assign_load(
 def assign_locally(name: NameFacts, peers: Sequence[tuple[str, str, CallShare]]) -> LoadAssignment:
     """Return the assignment of a hostname whose calls all go to the local Pods.
 
-    *peers* has each peer's cluster, link and route. Those that could get calls are marked as standbys.
+    *peers* has each peer's cluster, link and share. Those that could get calls are marked as standbys.
     """
-    routes = (
+    call_shares = (
         shared(
-            ClusterRoute(cluster, link, CallShare(Reason.FARTHER, route.share) if route.is_called else route)
+            ClusterShare(
+                cluster,
+                link,
+                CallShare(Reason.FARTHER, call_share.share) if call_share.is_called else call_share,
+            )
         )
-        for cluster, link, route in peers
+        for cluster, link, call_share in peers
     )
-    return LoadAssignment(name, (), {name.cluster: 1}, tuple(routes))
+    return LoadAssignment(name, (), {name.cluster: 1}, tuple(call_shares))
 
 
 def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignment:
@@ -100,18 +104,18 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
     endpoints = facts.endpoints if is_usable and (is_mirrored or not name.is_ordinary) else ()
     pods = tuple(pod for pod in endpoints if not pod.sidecar and bool(pod.addresses) == is_direct)
     pods = _in_family_of_service(name, pods) if is_direct else pods
-    if is_direct and facts.route.share < WHOLE:
+    if is_direct and facts.call_share.share < WHOLE:
         pods = tuple(sorted(pods, key=lambda pod: _kind_of(pod, to.main_port)))
     admits_envoys = not name.is_cluster_local and to.admits_envoys(behind_our_waypoint=name.has_waypoint)
     would_disable_mtls = name.needs_sidecars and admits_envoys and _lacks_sidecars(name, to, pods)
-    only_stands_by = not facts.route.share and facts.route.reason in _STILL_WORKS
+    only_stands_by = not facts.call_share.share and facts.call_share.reason in _STILL_WORKS
     routes = to.service.protection.traffic_digests if name.has_waypoint and not is_direct else ()
     has_rules = bool(routes) and any((*routes, to.service.protection.waypoint_digest))
     return PeerAssignment(
         facts=facts,
         link=to.origin.peer,
         cluster=to.origin.cluster,
-        route=_unless_closed(name, facts),
+        call_share=_unless_closed(name, facts),
         is_direct=is_direct,
         is_mirrored=is_mirrored,
         pods=pods,
@@ -144,9 +148,14 @@ def _in_family_of_service(name: NameFacts, pods: tuple[Workload, ...]) -> tuple[
 def _unless_closed(name: NameFacts, facts: PeerServiceFacts) -> CallShare:
     """Keep ztunnels from a peer that has closed a port of ours, even if steering names it."""
     closed = [port for port in name.ports if port in facts.imported.closed_ports]
-    if not closed or name.has_waypoint or not facts.route.share or facts.route.left_by & Proxies.ZTUNNELS:
-        return facts.route
-    return facts.route.without(unusable_ports((), closed, Proxies.ZTUNNELS))
+    if (
+        not closed
+        or name.has_waypoint
+        or not facts.call_share.share
+        or facts.call_share.left_by & Proxies.ZTUNNELS
+    ):
+        return facts.call_share
+    return facts.call_share.without(unusable_ports((), closed, Proxies.ZTUNNELS))
 
 
 def _lacks_sidecars(name: NameFacts, to: Import, pods: Sequence[Workload]) -> bool:
@@ -160,8 +169,8 @@ def _lacks_sidecars(name: NameFacts, to: Import, pods: Sequence[Workload]) -> bo
 def can_mirror(name: NameFacts, to: Import) -> bool:
     """Return whether this peer's endpoints can be mirrored to istiod for the hostname.
 
-    A detour (the helper Service of a global name) leads only to gateways. A headless Service can have only
-    Pods on our network, because its callers dial the addresses of Pods.
+    A synthetic waypoint (the helper Service of a global name) leads only to gateways. A headless Service can
+    have only Pods on our network, because its callers dial the addresses of Pods.
     """
     target = name.target
     if target is None:
@@ -171,7 +180,7 @@ def can_mirror(name: NameFacts, to: Import) -> bool:
             parse_spiffe_id(each).namespace for each in {*to.service.identities} - {*to.service.bridge}
         }
         return name.selects_entries and namespaces <= {target.namespace}
-    return not target.is_detour if to.is_direct else not target.is_headless
+    return not target.is_synthetic if to.is_direct else not target.is_headless
 
 
 def _apply_traffic_distribution(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
@@ -182,7 +191,7 @@ def _apply_traffic_distribution(name: NameFacts, peers: list[PeerAssignment]) ->
     preference = name.preference
     if not preference.scopes:
         return peers
-    called = [peer.facts for peer in peers if peer.route.share]
+    called = [peer.facts for peer in peers if peer.call_share.share]
     if preference.levels and (name.serves_locally or any(peer.is_direct and peer.pods for peer in peers)):
         return peers  # all peers stay, so that istiod can fail over without us
     if name.serves_locally:
@@ -249,7 +258,7 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
     weights, in_envoys = {peer.link: peer.weight for peer in peers}, local_pods + name.local_weights.in_envoys
     if in_envoys != name.local_weight:
         weights |= whole_weights(name, peers, in_envoys)
-    left = {peer.link for peer in peers if peer.route.left_by & Proxies.ENVOYS}
+    left = {peer.link for peer in peers if peer.call_share.left_by & Proxies.ENVOYS}
     weights, standbys = weights | dict.fromkeys(left, 0), set(standbys) - left
     return [
         peer.with_envoy(
@@ -311,7 +320,7 @@ def _shrink_standby_weights(name: NameFacts, peers: list[PeerAssignment]) -> lis
     def shrink(peer: PeerAssignment) -> PeerAssignment:
         """Return the peer with its reduced weights, and with only its first locality."""
         weight = weights.get(peer.link, 0)
-        in_envoys = 0 if peer.route.left_by & Proxies.ENVOYS else weight
+        in_envoys = 0 if peer.call_share.left_by & Proxies.ENVOYS else weight
         # Envoys see only the first locality. If it stays the same, a fail-over replaces no mirrored Pod.
         first = sorted(peer.pods, key=lambda pod: (pod.locality or Locality()).path)[:1]
         peer = replace(peer, pods=tuple(first), weight=weight)
@@ -347,18 +356,24 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
     total = ALL_PEERS if plan else pods * (_NEAREST if lower_priority else 1)
     divisor = weight_divisor(total) if name.may_spread else 1
 
-    def entry_weight(peer: PeerAssignment, route: CallShare) -> int:
-        """Return the weight of a peer's WorkloadEntry if the peer has this *route*."""
+    def entry_weight(peer: PeerAssignment, call_share: CallShare) -> int:
+        """Return the weight of a peer's WorkloadEntry if the peer has this *call_share*."""
         if peer.hop.balances:
             return 1
-        if route.left_by & Proxies.ENVOYS:
+        if call_share.left_by & Proxies.ENVOYS:
             return 0
         if name.is_mixed:  # the weight is relative to the local Pods
-            return peer.envoy.weight if route == peer.route else route.weight(name.scale * peer.ready_pods)
+            return (
+                peer.envoy.weight
+                if call_share == peer.call_share
+                else call_share.weight(name.scale * peer.ready_pods)
+            )
         if plan is not None:
-            weight = weight_of(peer.facts.imported, route, name.scale)
-            return ceil(weight / (1 if route.part is None else divisor)) or int(peer.link in plan.standbys)
-        usual = route.weight(name.scale * peer.ready_pods)
+            weight = weight_of(peer.facts.imported, call_share, name.scale)
+            return ceil(weight / (1 if call_share.part is None else divisor)) or int(
+                peer.link in plan.standbys
+            )
+        usual = call_share.weight(name.scale * peer.ready_pods)
         if usual and peer.link in lower_priority:
             return _NEARER if lower_priority[peer.link] else 1
         return min(ceil(usual * (_NEAREST if lower_priority else 1) / divisor), 10 * ALL_PEERS)
@@ -366,13 +381,13 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
     def entry_of(peer: PeerAssignment) -> EntryAssignment:
         """Return the weights, locality and network settings of a peer's WorkloadEntry."""
         by_hop = peer.facts.can_use_hop and peer.facts.uses_hop  # no switched network leads to the hop
-        weight, if_healthy = entry_weight(peer, peer.route), peer.facts.route_if_healthy
+        weight, if_healthy = entry_weight(peer, peer.call_share), peer.facts.share_if_healthy
         hides_locality = bool(plan or (lower_priority and not name.is_mixed))
         if name.distributes and peer.weight:
             hides_locality = False  # `distribute` would drop the entry, which is right only for a standby
         return EntryAssignment(
             weight=weight,
-            weight_if_healthy=weight if if_healthy == peer.route else entry_weight(peer, if_healthy),
+            weight_if_healthy=weight if if_healthy == peer.call_share else entry_weight(peer, if_healthy),
             keeps_locality=not (hides_locality or peer.hop.balances or peer.envoy.is_for_errors),
             is_switched=bool(peer.hop.bypass_reason) if by_hop else len(peers) > 1,
             is_selected=name.is_mixed or not name.serves_locally,
@@ -381,15 +396,15 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
     return [peer if peer.is_direct else peer.with_envoy(entry=entry_of(peer)) for peer in peers]
 
 
-def _limit_mirrors_of_unused_detour(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+def _limit_mirrors_of_unused_waypoint(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
     """Keep only two or three peers mirrored for a global name, while the local Pods alone serve it.
 
-    Its detour (the helper Service that leads ztunnels to other networks) then gets calls only in the moment
-    of a switch. The peers stay when they fail, because a new Service costs istiod a full push.
+    Its synthetic waypoint (the helper Service that leads ztunnels to other networks) then gets calls only in
+    the moment of a switch. The peers stay when they fail, because a new Service costs istiod a full push.
     """
     if name.is_ordinary or name.is_mixed or not name.serves_locally:
         return peers
     mirrored = sorted((peer for peer in peers if peer.is_mirrored), key=lambda peer: peer.link)
     working = [peer for peer in mirrored if peer.weight]
-    kept = {peer.link for peer in (*mirrored[:_IN_UNUSED_DETOUR], *working[:1])}
+    kept = {peer.link for peer in (*mirrored[:_IN_UNUSED_WAYPOINT], *working[:1])}
     return [peer if peer.link in kept else replace(peer, is_mirrored=False) for peer in peers]

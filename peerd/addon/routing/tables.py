@@ -11,7 +11,7 @@ from peerd.derive.incremental.engine import Engine
 from peerd.derive.network.inbound import only_through_waypoint
 from peerd.derive.objects.placement import EntryPlacements
 from peerd.routing.tables import RoutingTables
-from peerd.routing.waypoint_failover import StandIns
+from peerd.routing.waypoint_failover import FailoverWaypoints
 
 
 class IstiodTables(RoutingTables):
@@ -31,12 +31,12 @@ class IstiodTables(RoutingTables):
             engine, given, exports, hop.links.table, mixed=mixed.table, walled=walled
         )
         self.grants, self.preferences = past.grants, routing.preferences
-        self.stand_ins = StandIns(
+        self.failovers = FailoverWaypoints(
             engine,
             given,
             routing,
             self.for_machines,
-            waypoint_routes=routing.waypoint_routes,
+            waypoint_shares=routing.waypoint_shares,
             calling_back=past.last_callers,
         )
         self._connect(engine, given)

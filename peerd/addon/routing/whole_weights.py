@@ -25,13 +25,13 @@ def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> d
     """
     plan = name.plan
     called = [peer for peer in peers if peer.pods and not peer.has_lower_priority]
-    exact = {peer.link: peer.route.weight(name.scale * total_weight(peer.pods)) for peer in called}
+    exact = {peer.link: peer.call_share.weight(name.scale * total_weight(peer.pods)) for peer in called}
     wanted: Mapping[str, float] = exact
     if plan is not None and plan.weighted:
         whole = plan.whole_weight(local) or MIRROR_WEIGHT.value
-        wanted = {peer.link: whole * (peer.route.part or 0) for peer in called}
+        wanted = {peer.link: whole * (peer.call_share.part or 0) for peer in called}
         in_entries = ALL_PEERS // (weight_divisor(ALL_PEERS) if name.may_spread else 1)
-        exact = {peer.link: round(in_entries * (peer.route.part or 0)) for peer in called}
+        exact = {peer.link: round(in_entries * (peer.call_share.part or 0)) for peer in called}
     elif local:
         wanted = {peer.link: _after_draining(name, peer) for peer in called}
     mirrored = [peer for peer in called if (peer.is_mirrored or name.is_mixed) and wanted[peer.link]]
@@ -44,7 +44,7 @@ def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> d
         return exact | counts_without_local_pods(wanted, _minimum_weights(name, peers, mirrored), finer)
     most = max_mirrored_pods(local) + sum(len(peer.pods) for peer in called if peer.is_direct)
     may_leave = {
-        to.link for to in mirrored if is_steered or (to.route.share < WHOLE and not _must_stay(name, to))
+        to.link for to in mirrored if is_steered or (to.call_share.share < WHOLE and not _must_stay(name, to))
     }
     return exact | counts_with_local_pods(
         wanted, local, most, {link: least.get(link, 1) for link in may_leave}
@@ -53,9 +53,9 @@ def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> d
 
 def _after_draining(name: NameFacts, peer: PeerAssignment) -> float:
     """Return a peer's weight beside local Pods. A partial drain can leave it less than one Pod."""
-    if peer.route.share == WHOLE:
+    if peer.call_share.share == WHOLE:
         return total_weight(peer.pods)
-    weight = total_weight(peer.pods) * peer.route.share / WHOLE
+    weight = total_weight(peer.pods) * peer.call_share.share / WHOLE
     return max(1, weight) if _must_stay(name, peer) else weight
 
 
@@ -77,19 +77,20 @@ def _minimum_weights(
     """Return the smallest weight that each mirrored peer may get, by link.
 
     A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars or our replaced Pods
-    compete with it, if a rule must find each of its localities, or if subsets or a renewal split its weight.
+    compete with it, if a rule must find each of its localities, or if subsets or a reconnect split its
+    weight.
     """
     has_sidecars = any(peer.envoy.sidecar_pods for peer in peers)
 
     def size_to_keep(peer: PeerAssignment) -> int:
         """Return the number of Pods below which the peer must not shrink, or 0 if it may."""
         return (
-            min(peer.route.weight(name.scale * total_weight(peer.pods)), max_mirrored_pods(0))
+            min(peer.call_share.weight(name.scale * total_weight(peer.pods)), max_mirrored_pods(0))
             if has_sidecars
             or name.has_replaced_pods
             or name.has_named_subsets
             or splitting_rule(name, peer)
-            or (name.is_ordinary and peer.facts.imported.service.is_renewing)
+            or (name.is_ordinary and peer.facts.imported.service.is_reconnecting)
             else 0
         )
 

@@ -3,7 +3,7 @@
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.address import Workload
@@ -25,7 +25,7 @@ class UnsupportedServiceFields:
 
     def _check_fields(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Warn if a Service's global name ignores its `publishNotReadyAddresses` or its single IP family."""
-        if scoped.definition is None or is_narrow(key) or not scoped.has_global_names:
+        if scoped.definition is None or is_per_pod_or_cluster(key) or not scoped.has_global_names:
             return {}
         service, host = scoped.info.service, scoped.definition.host
         where = f"Service/{key}"
@@ -51,7 +51,7 @@ def lost_ports(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnost
     This is only for hostnames without a local Service, because such a Service reports the conflict itself.
     """
     lost = {str(port.number) for port in name.ports if port.number not in name.common_ports}
-    if not lost or name.own or is_narrow(name.name):
+    if not lost or name.own or is_per_pod_or_cluster(name.name):
         return {}
     where = f"Namespace/{name.namespace}", "(imports)"
     return keyed([AddonProblem.PortNotInAllPeers(*where, name.host, some_of(lost))], name.host)

@@ -36,7 +36,7 @@ class MixingProblems:
         assignment, host = ctx.same(self._assignments), key.partition("/")[2]
         if assignment is None or request.only_fails_over:
             return {}
-        if not assignment.peers and all(not to.peer for to in assignment.routes):
+        if not assignment.peers and all(not to.peer for to in assignment.call_shares):
             return {}
         clusters = defaultdict(list)
         needs_gateway = not assignment.peers or not all(peer.is_direct for peer in assignment.peers)

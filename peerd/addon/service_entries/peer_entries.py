@@ -13,7 +13,7 @@ from msgspec.structs import astuple, replace
 
 from peerd.addon.mirrors.endpoint_groups import Spread
 from peerd.addon.mirrors.networks import private_network, switched_network
-from peerd.addon.mirrors.placeholder_pods import locality_via_waypoint
+from peerd.addon.mirrors.synthetic_pods import locality_via_waypoint
 from peerd.addon.routing.assignment import EntryAssignment, LoadAssignment, PeerAssignment
 from peerd.addon.subsets.records import SubsetAssignment
 from peerd.derive.combined.given_names import GivenNames
@@ -120,7 +120,7 @@ def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) 
     has_fallback = spread.has_fallback and spread.endpoints > 1
     workloads = [replace(plain, locality=spread.fallback_locality(locality))] if has_fallback else []
     for suffix, group in zip(("", ".renewed"), groups, strict=False):
-        # A deletion overtakes a write that waits for its object's rate limit. If a renewal ended by moving an
+        # A deletion overtakes a write that waits for its object's rate limit. If a reconnect last moved an
         # entry to the new subzone, Envoys would meanwhile return to the old one. So each has its own entry.
         uid = plain.uid + (group.suffix if has_fallback else suffix)
         workloads.append(

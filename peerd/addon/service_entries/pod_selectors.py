@@ -15,7 +15,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.workloads.endpoints import pod_ports, ports_in
 from peerd.model.address import Port, Workload, WorkloadStatus
@@ -65,7 +65,7 @@ class PodSelectors:
 
     def _may_lack_ports(self, scoped: ScopedService) -> bool:
         info, definition = scoped.info, scoped.definition
-        if not (definition and scoped.has_global_names) or is_narrow(definition.name):
+        if not (definition and scoped.has_global_names) or is_per_pod_or_cluster(definition.name):
             return False
         return info.source == SERVICE and bool(info.selector) and info.has_named_port
 

@@ -95,7 +95,7 @@ class RemoteSidecars:
             for to in self._candidate_hostnames(ctx, key, imported)
             if not self._routing.has_waypoint(ctx, to.service)
         )
-        routes = {name: self._routing.route_to_sidecars(ctx, imported, name.service) for name in names}
+        routes = {name: self._routing.share_of_sidecars(ctx, imported, name.service) for name in names}
         services = [name for name in names if routes[name].share]
         if not services:
             return {}

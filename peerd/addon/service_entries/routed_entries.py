@@ -2,15 +2,15 @@
 
 One selector cannot take both: with the Pods' labels, the peers' WorkloadEntries would become endpoints of
 Services too. But for Envoys, istiod merges the endpoints of all ServiceEntries of one host. So a mixed name
-gets a second one. ztunnels see only the first, and need its detour. While the local Pods have entries for
-their weights, the first selects all entries instead, and there is no second. While they are listed
-(local_weights/listed_pods.py), it selects their entries.
+gets a second one. ztunnels see only the first, and need its synthetic waypoint. While the local Pods have
+entries for their weights, the first selects all entries instead, and there is no second. While they are
+listed (local_weights/listed_pods.py), it selects their entries.
 """
 
 from msgspec.structs import replace
 
 from peerd.addon.routing.assignment import LoadAssignment, LocalWeights
-from peerd.addon.service_entries.detours import GlobalDetours
+from peerd.addon.service_entries.synthetic_waypoints import SyntheticWaypoints
 from peerd.derive import labels
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import listed_host, private_selector, second_entry_name
@@ -25,29 +25,30 @@ class RoutedEntries:
         self,
         engine: Engine,
         entries: Collection[str, GeneratedServiceEntry],
-        detours: GlobalDetours,
+        synthetic: SyntheticWaypoints,
         assignments: Collection[str, LoadAssignment],
         written: Collection[str, LocalWeights],
     ) -> None:
         self._listed = engine.filter("Pods that entries replace", (written,), lambda to: to.replaces_pods)
-        self._detours = detours
+        self._synthetic = synthetic
         self._mixed = engine.filter("assignments of mixed names", (assignments,), lambda to: to.name.is_mixed)
-        self.table = engine.derive("entries with their detours", entries, self._first_entry)
+        self.table = engine.derive("entries with their synthetic waypoints", entries, self._first_entry)
         self.second = engine.derive_many("second entries", entries, self._second_entry)
 
     def _first_entry(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> GeneratedServiceEntry:
-        """Return *entry* with its detour as waypoint, if ztunnels must call peers behind gateways.
+        """Return *entry* bound to its synthetic waypoint, if ztunnels must call peers behind gateways.
 
-        Without a ready local Pod, it selects the peers. Those on the local network then replace the detour.
+        Without a ready local Pod, it selects the peers. Those on the local network then replace the synthetic
+        waypoint.
         """
         if not entry.ports:
             return entry
-        if self._detours.has_no_local_endpoints(ctx, entry):
+        if self._synthetic.has_no_local_endpoints(ctx, entry):
             entry = replace(entry, selector=private_selector(entry.hosts[0]), outside=None)
-            needs_detour = ctx.get(self._detours.near, entry.name_key) is None
+            needs_synthetic = ctx.get(self._synthetic.near, entry.name_key) is None
         else:
             mixed = ctx.get(self._mixed, entry.name_key)
-            needs_detour = mixed is not None and any(
+            needs_synthetic = mixed is not None and any(
                 to.cluster in mixed.fractions for to in mixed.peers if not to.is_direct
             )
             if mixed is not None and mixed.name.local_weights.replaces_pods:
@@ -59,9 +60,9 @@ class RoutedEntries:
                 entry = replace(entry, selector=private_selector(entry.hosts[0]), ports=ports)
             elif ctx.get(self._listed, entry.service):
                 entry = replace(entry, selector=private_selector(listed_host(entry.service)))
-        if not needs_detour or (detour := ctx.get(self._detours.by_name, entry.name_key)) is None:
+        if not needs_synthetic or (synthetic := ctx.get(self._synthetic.by_name, entry.name_key)) is None:
             return entry
-        bound = {keys.USE_WAYPOINT: detour.name, keys.INGRESS_USE_WAYPOINT: "false"}
+        bound = {keys.USE_WAYPOINT: synthetic.name, keys.INGRESS_USE_WAYPOINT: "false"}
         return replace(entry, labels=labels.freeze(bound))
 
     def _second_entry(

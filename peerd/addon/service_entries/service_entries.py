@@ -1,6 +1,7 @@
 """Adds to the generated ServiceEntries what istiod needs to serve them, and warns where it cannot.
 
-No two hostnames share an entry, because each changes between local Pods and its detour on its own.
+No two hostnames share an entry, because each changes between local Pods and its synthetic waypoint on its
+own.
 """
 
 from collections.abc import Sequence

@@ -11,7 +11,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
 from peerd.derive.gateways.own_gateway import ASK_OPERATOR, GatewayFault, ProbeTargets, probe_targets
 from peerd.derive.hop.links import OLDEST_ENVOY, HopLinks
-from peerd.derive.imports.entrances import hbone_port, sidecar_port
+from peerd.derive.imports.gateway_addresses import hbone_port, sidecar_port
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.limits import SUBSET_ADDRESS_SHARE, SUBSET_ADDRESSES

@@ -103,7 +103,7 @@ class SubsetAssignments:
             (self._on_our_network if peer.is_direct else self._behind_gateway)(ctx, name, peer, judge)
             for peer in whole.peers
         ]
-        routed = set() if name.override_routes or name.preference.stays_on_node else judge.routed_subsets()
+        routed = set() if name.override_shares or name.preference.stays_on_node else judge.routed_subsets()
         for subset in name.subsets:
             has_endpoint = subset in local or any(
                 to.weight for peer in peers for to in _serving(name, peer, subset)
@@ -218,9 +218,9 @@ class SubsetAssignments:
         order, ranks = policy.steering.failover if policy else (), {}
         for each in peers:
             peer, rank = each.peer, by_health(each.peer.facts.imported).priority
-            works = rank[0] < Rank.BLOCKED and peer.route.reason in _MAY_BE_CALLED
+            works = rank[0] < Rank.BLOCKED and peer.call_share.reason in _MAY_BE_CALLED
             enters, is_absent = each.waypoint.all_enter, not any(to.pods for to in each.of(subset))
-            stands_by = not peer.route.is_called
+            stands_by = not peer.call_share.is_called
             if enters and stands_by and peer.facts.imported.service.protection.refuses_waypoints:
                 continue  # the Service's status reports such refusals only for the peers that it calls
             if works and any(_is_possible(member.obstacle) for member in _serving(name, each, subset)):

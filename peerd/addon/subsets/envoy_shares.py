@@ -96,7 +96,7 @@ class _Envoys:
                 cause = f"{_author(policy)} distributes no requests to the localities of {some_of(left_out)}"
                 return replace(whole, cut_off=f"waypoints and gateways have no endpoint, because {cause}")
         # Unless somebody has set the shares, numbers would only change the status with each Pod.
-        is_set = name.plan or name.distributes or any(to.route.part for to in whole.routes)
+        is_set = name.plan or name.distributes or any(to.call_share.part for to in whole.call_shares)
         has_numbers = bool(is_set or self._woken())
 
         def differs(real: Fractions) -> bool:
@@ -150,7 +150,7 @@ class _Envoys:
             endpoints = [to for to in endpoints if any(is_within(to.locality, area) for area, _ in shares)]
         known = {to.cluster for to in endpoints}
         others = (
-            to for to in self._peers if to.peer.cluster not in known and to.peer.route.reason in _HEALTHY
+            to for to in self._peers if to.peer.cluster not in known and to.peer.call_share.reason in _HEALTHY
         )
         return len(known) == 1 and any(
             any(member.pods for member in to.of(subset)) if subset else to.peer.ready_pods for to in others
@@ -241,7 +241,7 @@ class _Envoys:
 def _may_differ(whole: LoadAssignment) -> bool:
     """Return whether Envoys call a hostname, and could divide its requests otherwise than its status says."""
     name = whole.name
-    if name.override_routes or name.lacks_scope_rule or name.preference.stays_on_node:
+    if name.override_shares or name.lacks_scope_rule or name.preference.stays_on_node:
         return False
     if not name.istiod_has_flags or any(to.hop.balances or to.envoy.sidecar_weight for to in whole.peers):
         return False

@@ -83,7 +83,7 @@ class SubsetObstacles:
         if not peer.is_direct:
             yield from self._of_waypoint(peer)
             yield from self._of_gateway(peer)
-        for danger in (to for to in peer.route.keeping_out if to.stops_subsets):
+        for danger in (to for to in peer.call_share.keeping_out if to.stops_subsets):
             yield Obstacle(
                 f"it stands by, because {danger.cause}",
                 f"that ends when {danger.end}",

@@ -47,7 +47,7 @@ def with_shares(
     subsets = sorted(
         (to for to in name.subsets if to.name in named), key=lambda to: (to.name not in used, -len(to.labels))
     )
-    called = [to for to in peers if to.peer.route.part and envoy_weight(name, to.peer)]
+    called = [to for to in peers if to.peer.call_share.part and envoy_weight(name, to.peer)]
     called = [to for to in called if not to.peer.envoy.is_for_errors]
     total, parts = sum(envoy_weight(name, to.peer) for to in called), {}
     for subset in subsets:

@@ -66,7 +66,9 @@ class PeerWaypoints:
         self.diagnostics = (
             exports.relays.diagnostics,
             engine.derive_many("waypoints that would relay", exports.relays.restricted, self._check_relays),
-            engine.derive_many("waypoints without a stand-in", self._guarded, self._check_stand_ins),
+            engine.derive_many(
+                "waypoints without a failover waypoint", self._guarded, self._check_failover_waypoints
+            ),
             engine.derive_many("waypoints that do not spread", names.scoped, self._check_spreading),
             engine.derive_many("sessions that are not sticky", names.scoped, self._check_sessions),
             engine.derive_many("ingress routes of other teams", names.scoped, self._check_ingresses),
@@ -112,7 +114,7 @@ class PeerWaypoints:
             self._unguarded_by(ctx, imported.origin.peer, key) or self._relaying_parents(ctx, imported)
         )
 
-    def stand_ins(self, ctx: Context, info: ServiceInfo) -> list[Import]:
+    def failovers(self, ctx: Context, info: ServiceInfo) -> list[Import]:
         """Return the peers' waypoints that may take the requests of a local service's waypoint."""
         return [
             imported
@@ -328,7 +330,7 @@ class PeerWaypoints:
         differs = ours.digests != theirs.protection.traffic_digests
         return differs and imported.pairing.is_equal and ours.replace_those_of(theirs)
 
-    def _check_stand_ins(self, ctx: Context, key: str, _guarded: object) -> dict[str, Diagnostic]:
+    def _check_failover_waypoints(self, ctx: Context, key: str, _guarded: object) -> dict[str, Diagnostic]:
         """Return a warning if a peer's waypoint cannot replace the local one, as it lacks some services."""
         waypoint = ctx.get(self._hostnames, key)
         gaps = [

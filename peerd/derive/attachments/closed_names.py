@@ -17,7 +17,7 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD, Protections
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import alias_role, service_entry_name
-from peerd.derive.names.narrow_names import Narrowed
+from peerd.derive.names.per_pod_names import PerPodHostnames
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.conditions import ADDRESS, Condition
 from peerd.derive.policy.targets import Place, entry_reference
@@ -62,12 +62,12 @@ class ClosedNames:
         engine: Engine,
         protections: Protections,
         scoped: Collection[str, ScopedService],
-        narrow: Collection[str, Narrowed],
+        per_pod: Collection[str, PerPodHostnames],
     ) -> None:
         self._protections = protections
         self._policies = protections.policies
-        self._narrow = narrow
-        self.table = engine.derive("closures", scoped, self._closure, joined=(narrow,))
+        self._per_pod = per_pod
+        self.table = engine.derive("closures", scoped, self._closure, joined=(per_pod,))
         self.names = engine.derive_many("closed global names", self.table, _resource_names)
         self.diagnostics = (
             engine.derive_many("problems of closures", self.table, _problems),
@@ -100,7 +100,7 @@ class ClosedNames:
             for ports, problem in self._protections.misjudged(info, groups)
             if ports.difference(() if own is None else own.closed_ports)
         ]
-        for name in _names(scoped, ctx.get(self._narrow, key)) if scoped.has_global_names else ():
+        for name in _names(scoped, ctx.get(self._per_pod, key)) if scoped.has_global_names else ():
             if closure is None or name.host not in closure.hosts:
                 found += (each for closes, each in self._missed_policies(ctx, info, name, policies) if closes)
         return {
@@ -121,7 +121,7 @@ class ClosedNames:
         return sorted(map(str, self._policies.skipped_waypoints(ctx, info))) if is_headless else []
 
     def _closure(self, ctx: Context, _key: str, scoped: ScopedService) -> Closure | None:
-        info, names = scoped.info, list(_names(scoped, ctx.same(self._narrow)))
+        info, names = scoped.info, list(_names(scoped, ctx.same(self._per_pod)))
         if not names:
             return None
         gaps = [list(self._gaps(ctx, scoped, name)) for name in names]
@@ -206,7 +206,7 @@ class ClosedNames:
         ]
 
 
-def _names(scoped: ScopedService, narrowed: Narrowed | None) -> Iterator[_Name]:
+def _names(scoped: ScopedService, pod_hostnames: PerPodHostnames | None) -> Iterator[_Name]:
     """Yield the global name first. An alias often shares its entry, but a peer can end that at any time."""
     definition = scoped.definition
     if definition is None:
@@ -215,7 +215,7 @@ def _names(scoped: ScopedService, narrowed: Narrowed | None) -> Iterator[_Name]:
     yield _Name(definition.host, service_entry_name(*service), definition.host)
     for alias in scoped.aliases:
         yield _Name(alias, service_entry_name(*service, alias_role(*service, alias)), alias)
-    for pod, each in () if narrowed is None else narrowed.services.items():
+    for pod, each in () if pod_hostnames is None else pod_hostnames.services.items():
         for host in (each.info.service.hostname, *each.aliases):
             yield _Name(host, "", f"*.{host.split('.', 2 if pod else 1)[-1]}", pod)
 

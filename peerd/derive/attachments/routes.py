@@ -111,7 +111,7 @@ class TrafficObject(Record, frozen=True):
     spec: bytes = b""  # as JSON
     distributes: bool = False  # it gives localities fixed shares
     names_network: bool = False  # it selects or prefers a network by its name
-    renews_connections: bool = False  # it limits the requests on one connection
+    replaces_connections: bool = False  # it limits the requests on one connection
     delegates: tuple[str, ...] = ()  # the objects with its other rules, which `digest` does not cover
     delegate_for: tuple[str, ...] = ()  # of a delegate: the namespaces whose roots may use it, or `*`
     root_targets: tuple[Place, ...] = ()  # of a delegate: the `targets` of its roots (delegates.py)
@@ -239,7 +239,7 @@ def with_settings(rule: TrafficObject, spec: _Tree) -> TrafficObject:
         detects_outliers=any(to.detects_outliers for to in policies),
         distributes=any(map(distributed_to, settings)),
         names_network=any(to.network for to in by_place.values()) or any(s.names_network for s in settings),
-        renews_connections=any(map(_limits_requests, of_service)),
+        replaces_connections=any(map(_limits_requests, of_service)),
         passes_through=any(map(_passes_through, (spec, *subsets))),
         policies=policies,
         export_to=(".",) if "workloadSelector" in spec else tuple(sorted({*(spec.get("exportTo") or ())})),

@@ -14,7 +14,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, service_of_host
 from peerd.derive.names.generated_names import service_entry_name
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.targets import Place, entry_reference, host_targets
 from peerd.derive.problems import some_of
@@ -154,9 +154,11 @@ class TrafficObjects:
             return rules
         return [rule for rule in rules if rule.namespace not in self._owners(ctx, info) or rule.export_to]
 
-    def renews_connections(self, ctx: Context, namespace: str, host: str) -> bool:
+    def replaces_connections(self, ctx: Context, namespace: str, host: str) -> bool:
         """Return whether a DestinationRule limits the requests on each connection to *host*."""
-        return any(rule.renews_connections for rule in self.rules.for_caller(ctx, namespace, host, namespace))
+        return any(
+            rule.replaces_connections for rule in self.rules.for_caller(ctx, namespace, host, namespace)
+        )
 
     def _choosing_rules(self, ctx: Context, namespace: str, host: str) -> Iterator[TrafficObject]:
         """Return the DestinationRules that choose among the clusters of *host*.
@@ -181,7 +183,7 @@ class TrafficObjects:
 
         An object that is made for the global name replaces all objects of its kind.
         """
-        if scoped.definition is None or is_narrow(key) or not scoped.has_global_names:
+        if scoped.definition is None or is_per_pod_or_cluster(key) or not scoped.has_global_names:
             return {}
         info, problems = scoped.info, {}
         when = "already" if scoped.reach.takeover else "with istio.io/global=true"

@@ -31,8 +31,8 @@ from peerd.derive.imports.imported_services import (
     only_health_differs,
     same_description,
 )
-from peerd.derive.imports.narrow_imports import NarrowImports, has_narrow_names
 from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.imports.per_pod_imports import PerPodImports, has_per_pod_names
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import SERVICE, ServiceInfo
@@ -47,7 +47,7 @@ from peerd.derive.names.global_names import (
     shared_ports,
     with_service_policy,
 )
-from peerd.derive.names.narrow_names import NarrowNames, PodService
+from peerd.derive.names.per_pod_names import PerPodNames, PodService
 from peerd.derive.names.scoped_services import ScopedService, ScopedServices
 from peerd.derive.names.segments import Segments
 from peerd.derive.names.service_exports import ServiceExports
@@ -94,11 +94,11 @@ class GlobalServices:
         self._hostnames = hostnames
         self._allocations = allocations
         scoped = ScopedServices(engine, given, segments=segments, entries=entries, hostnames=hostnames)
-        self.narrow = NarrowNames(engine, given, entries=entries.admitted, scoped=scoped.table)
+        self.per_pod = PerPodNames(engine, given, entries=entries.admitted, scoped=scoped.table)
         # By `<namespace>/<name>` of the service.
-        self.scoped = engine.union("scoped services and narrow names", scoped.table, self.narrow.scoped)
+        self.scoped = engine.union("scoped services and per-Pod names", scoped.table, self.per_pod.scoped)
         self.protections = protections
-        self.closed = ClosedNames(engine, protections, scoped.table, self.narrow.table)
+        self.closed = ClosedNames(engine, protections, scoped.table, self.per_pod.table)
         self.traffic = TrafficObjects(engine, given, scoped=scoped.table)
         self.routed = RoutedNames(engine, given.settings.mode, self.traffic, scoped.table)
         self.pairs = WaypointPairs(
@@ -124,10 +124,12 @@ class GlobalServices:
         )
         self.accepted, self.foreign_accounts = accepted, accepted.accounts
         self._named = NamedImports(given.settings, scoped.table)
-        narrow = engine.filter("imports with narrow names", (accepted.table,), has_narrow_names)
-        narrowed = NarrowImports(engine, imports=self._named.among(engine, narrow), scoped=scoped.table)
+        per_pod = engine.filter("imports with per-Pod names", (accepted.table,), has_per_pod_names)
+        per_pod_imports = PerPodImports(
+            engine, imports=self._named.among(engine, per_pod), scoped=scoped.table
+        )
         # By the Gateway's key and the service's `<namespace>/<name>`.
-        self.imports = engine.union("imports and narrow imports", accepted.table, narrowed.table)
+        self.imports = engine.union("imports and per-Pod imports", accepted.table, per_pod_imports.table)
         # The same for steps that judge policies, so that a fail-over does not wait for them. Whoever reads
         # this view, or a table made from it, must not use an import's health.
         self.offers = engine.view("imports apart from their health", self.imports, only_health_differs)
@@ -192,7 +194,7 @@ class GlobalServices:
             lambda service: service.publishes_unready and not service.has_waypoint,
         )
         self._memberships = engine.derive_many(
-            "global names of services", self.scoped, self._membership, joined=(self.narrow.table,)
+            "global names of services", self.scoped, self._membership, joined=(self.per_pod.table,)
         )
         self.takeovers = self._takeovers.to_record(engine, self.names)  # by `<namespace>/<name>`
         conflicting = engine.filter(
@@ -207,8 +209,8 @@ class GlobalServices:
             engine.derive_many("entries with shared names", hostnames.table, self._check_service_entry),
             self._takeovers.diagnostics,
             accepted.diagnostics,
-            self.narrow.diagnostics,
-            narrowed.diagnostics,
+            self.per_pod.diagnostics,
+            per_pod_imports.diagnostics,
             *self.closed.diagnostics,
             self.traffic.diagnostics,
             self.rollouts.diagnostics,
@@ -397,7 +399,7 @@ class GlobalServices:
         if not service.canonical:
             return None
         host = service.hostname
-        by_name = host.split(".")[1:4]  # a narrow name has up to three parts before its namespace
+        by_name = host.split(".")[1:4]  # a per-Pod name has up to three parts before the namespace
         for namespace in (*by_name, self._aliases.owner(ctx, host).partition("/")[0]):
             shared = ctx.get(self.wire, f"{namespace}/{host}") if namespace != service.namespace else None
             if shared is not None:
@@ -426,8 +428,8 @@ class GlobalServices:
             ports = frozenset(port.number for port in definition.ports)
             return {scoped.info.key: (Membership(definition.key, ports),)}
         aliases = self.owned_aliases(ctx, f"{definition.namespace}/{definition.name}", scoped.aliases)
-        narrowed = ctx.same(self.narrow.table)
-        of_cluster = None if narrowed is None else narrowed.services.get("")
+        pod_hostnames = ctx.same(self.per_pod.table)
+        of_cluster = None if pod_hostnames is None else pod_hostnames.services.get("")
         keys = (definition.key, *aliases, *(() if of_cluster is None else (of_cluster.info.key,)))
         services = [service for key in keys if (service := ctx.get(self.wire, key)) and service.ports]
         if not services:

@@ -2,7 +2,7 @@
 
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.mesh import Settings
 
@@ -28,8 +28,8 @@ class NamedImports:
 
     def has(self, ctx: Context, imported: Import) -> bool:
         theirs = imported.service
-        # A narrow import exists only if its whole service has names.
-        if not self._settings.only_asked_names or is_narrow(theirs.name):
+        # A per-Pod import exists only if its whole service has names.
+        if not self._settings.only_asked_names or is_per_pod_or_cluster(theirs.name):
             return self._settings.global_names
         ours = ctx.get(self._scoped, theirs.resource_name) if imported.origin.same_names else None
         if ours is not None and ours.definition is not None:

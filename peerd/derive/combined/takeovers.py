@@ -17,7 +17,7 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names import scope
 from peerd.derive.names.global_names import Definition, GlobalName
 from peerd.derive.names.istiod_scope import IstiodScope
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
@@ -169,7 +169,7 @@ class Takeovers:
 
     def _check_domain(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Diagnostic]:
         """Report a takeover that fails because the peer has another cluster domain."""
-        if is_narrow(key[1]) or not self.policy(ctx, key[1]).requested:
+        if is_per_pod_or_cluster(key[1]) or not self.policy(ctx, key[1]).requested:
             return {}
         service, cluster = imported.service, imported.origin.cluster
         problem = NameProblem.TakeoverOtherDomain(

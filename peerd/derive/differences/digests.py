@@ -17,7 +17,7 @@ from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import service_entry_name
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import Mtls, authentication_digest, combine, distinct, hash_of
 from peerd.derive.policy.targets import PODS, WAYPOINT_CLASS, Place
@@ -72,7 +72,7 @@ class Digests:
         return msgspec.structs.replace(offer, policies=shared(digests))
 
     def _own(self, ctx: Context, key: str, scoped: ScopedService) -> OwnPolicies | None:
-        if scoped.definition is None or is_narrow(key):
+        if scoped.definition is None or is_per_pod_or_cluster(key):
             return None
         info, root = scoped.info, self._mesh.of(ctx).config.root_namespace
         namespace = info.object.namespace

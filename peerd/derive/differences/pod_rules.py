@@ -14,7 +14,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.network.closed_pods import ClosedPods
 from peerd.derive.policy.conditions import ALLOW, DENY, action_of, conditions_of
 from peerd.derive.policy.normal_forms import hash_of
@@ -102,7 +102,7 @@ class PodPolicies:
         theirs = _rules_of(service, told)
         if theirs is None or not (theirs.used or self.closed.has_policies(ctx)):
             return NO_MISMATCH
-        for own in () if is_narrow(service.name) else ctx.ask(self._own, service.resource_name):
+        for own in () if is_per_pod_or_cluster(service.name) else ctx.ask(self._own, service.resource_name):
             if not own.has_pods or not (key == own.key or (own.is_shared and to.origin.same_names)):
                 continue
             missing = _missing(own, service, theirs)

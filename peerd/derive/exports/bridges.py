@@ -30,7 +30,7 @@ class Bridges:
         self._policies = BridgePolicies(engine, given)
         self._kinds = given.kinds.kinds
         self._mesh = given.mesh
-        self._narrow = given.global_services.narrow.table
+        self._per_pod = given.global_services.per_pod.table
         self._scoped = given.global_services.scoped
         self._gateways = given.info.gateways
         self._sidecar_port = given.info.sidecar_port
@@ -67,8 +67,8 @@ class Bridges:
         if not isinstance(answer, Bridge):
             return keyed([answer])
         problems = []
-        narrowed, scoped = ctx.get(self._narrow, key), ctx.get(self._scoped, key)
-        if narrowed is not None and narrowed.services:
+        pod_hostnames, scoped = ctx.get(self._per_pod, key), ctx.get(self._scoped, key)
+        if pod_hostnames is not None and pod_hostnames.services:
             problems.append(ExportProblem.BridgeSkipsNames(f"{SERVICE}/{key}", BRIDGE.field))
         if scoped is not None and (ports := self._undeclared_ports(ctx, scoped)):
             problems.append(ExportProblem.BridgePortUndeclared(f"{SERVICE}/{key}", "spec.ports", ports))

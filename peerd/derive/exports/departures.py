@@ -3,7 +3,7 @@
 A connection of a peer's Envoy stays with its gateway replica and its Pod. A Pod that terminates ends it with
 GOAWAY or `Connection: close`. A Pod that leaves its Service and lives on does not, and a gateway cannot. Nor
 may a Pod with a `preStop` hook, which expects its callers to leave before the hook ends. So these connections
-must be renewed (peerd/peering/core/connection_renewals.py).
+must be replaced (peerd/peering/core/reconnects.py).
 
 A waypoint's replica that fails its readiness probe may just be busy, and it stands before many Services.
 New connections would only add to its load, so it is reported apart (peerd/peering/core/dead_connections.py).
@@ -47,8 +47,8 @@ class Departures:
         self._last: dict[str, _Backends] = {}
 
     def take(self) -> tuple[list[str], list[tuple[str, int]], list[tuple[tuple[str, str], bool]]]:
-        """Return a commit's `renewals`, `stopping` and `busy_waypoints` since the last call."""
-        renewals: list[str] = []
+        """Return a commit's `reconnects`, `stopping` and `busy_waypoints` since the last call."""
+        reconnects: list[str] = []
         stopping: list[tuple[str, int]] = []
         busy: list[tuple[tuple[str, str], bool]] = []
         for name, after in self._changes.take():
@@ -61,11 +61,11 @@ class Departures:
             if sleeps := [pod.stop_seconds for pod in pods if pod and pod.stop_seconds]:
                 stopping.append((name, min(sleeps)))
             elif self._leaves_connections(before, after):
-                renewals.append(name)
+                reconnects.append(name)
             left = (uid for uid in before.waypoint_uids if uid not in after.waypoint_uids)
             busy += [((name, uid), True) for uid in left if self._is_busy(uid)]
             busy += [((name, uid), False) for uid in after.waypoint_uids if uid not in before.waypoint_uids]
-        return renewals, stopping, busy
+        return reconnects, stopping, busy
 
     def _leaves_connections(self, before: _Backends, after: _Backends) -> bool:
         """Return whether the waypoint has changed, or a running workload has left its Service or group."""

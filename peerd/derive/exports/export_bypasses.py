@@ -37,7 +37,7 @@ class ExportBypasses:
         self._summaries = summaries
         self._uids = gateway.uids
         self._workloads = given.workloads
-        self._exports = engine.index("exports by name and waypoint", given.global_services.scoped, _entrances)
+        self._exports = engine.index("exports by name and waypoint", given.global_services.scoped, _ways_in)
         # Many services may share their Pods or their waypoint, and then share these answers.
         self._wider = engine.memo("wider exports", self._wider_exports)
         self._bypasses = engine.memo("wider exports of Pods", self._find_bypasses)
@@ -71,11 +71,11 @@ class ExportBypasses:
             for service in self._summaries.waypoint_services(ctx, waypoint)
             for pod in self._pods(ctx, self._uids(ctx, service))
         ]
-        entrances: dict[str, tuple[object, ...]] = {
+        ways_in: dict[str, tuple[object, ...]] = {
             "Pods": services,
             "waypoint": (*(each.destination for each in waypoints), *_services(waypoint_pods)),
         }
-        return {shared: ctx.ask(self._wider, (keys, audience)) for shared, keys in entrances.items()}
+        return {shared: ctx.ask(self._wider, (keys, audience)) for shared, keys in ways_in.items()}
 
     def _pods(self, ctx: Context, uids: Iterable[str]) -> list[Workload]:
         return [pod for uid in uids for table in self._workloads if (pod := ctx.get(table, uid))]
@@ -85,9 +85,9 @@ class ExportBypasses:
         return tuple(dict.fromkeys(waypoint for info in infos for waypoint in waypoints_of(info)))
 
     def _wider_exports(self, ctx: Context, question: tuple[tuple[object, ...], Audience]) -> str:
-        """Name the exports behind some entrances that reach more clusters than an audience."""
-        entrances, audience = question
-        exports = (export for entrance in entrances for export in ctx.find(self._exports, entrance))
+        """Name the exports behind *ways_in* that reach more clusters than an audience."""
+        ways_in, audience = question
+        exports = (export for way_in in ways_in for export in ctx.find(self._exports, way_in))
         wider = {str(export.info.object) for export in exports if self._is_wider(ctx, export, audience)}
         return some_of(wider) if wider else ""
 
@@ -96,7 +96,7 @@ class ExportBypasses:
         return audience is None or not set(audience.clusters) <= set(than.clusters)
 
 
-def _entrances(_key: str, scoped: ScopedService) -> Iterable[object]:
+def _ways_in(_key: str, scoped: ScopedService) -> Iterable[object]:
     if scoped.definition is None:
         return ()
     return dict.fromkeys((scoped.definition.key, *(each.destination for each in waypoints_of(scoped.info))))

@@ -6,7 +6,7 @@ from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.pod_groups import LocalPodGroups
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.address import ServicePorts, TunnelProtocol, Workload, WorkloadStatus
 from peerd.model.audience import ExportedWorkload, Visibility
@@ -51,7 +51,7 @@ class FlatExports:
 
     def _exported_name(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, ExportedName]:
         service, definition = scoped.info.service, scoped.definition
-        if definition is None or service.has_waypoint or is_narrow(definition.name):
+        if definition is None or service.has_waypoint or is_per_pod_or_cluster(definition.name):
             return {}
         visibility = Visibility(definition.scope is FederationScope.SEGMENT, self._audiences.of(ctx, scoped))
         keys = ctx.same(self._groups.keys) or ()

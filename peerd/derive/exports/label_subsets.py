@@ -12,7 +12,7 @@ from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.policy.targets import host_targets
 from peerd.model import keys
 from peerd.model.kube.attached import Attached
@@ -77,7 +77,7 @@ class LabelSubsets:
 
     def of_name(self, ctx: Context, name: GlobalName, own: ServiceInfo | None) -> tuple[LabelSubset, ...]:
         """Return the subsets of a shared hostname. *own* is the local service whose ordinary name it is."""
-        if ctx.get(self._has_any, ONLY) is None or is_narrow(name.name):
+        if ctx.get(self._has_any, ONLY) is None or is_per_pod_or_cluster(name.name):
             return ()
         return self.of(
             ctx, name.namespace, name.host, own or self._given.global_services.own_service(ctx, name)

@@ -12,7 +12,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.model import keys
@@ -34,7 +34,7 @@ def _is_exported(scoped: ScopedService) -> bool:
 
     The name of one cluster or Pod shares the obstacles of its whole service.
     """
-    return scoped.definition is not None and not is_narrow(scoped.definition.name)
+    return scoped.definition is not None and not is_per_pod_or_cluster(scoped.definition.name)
 
 
 class Obstacles:

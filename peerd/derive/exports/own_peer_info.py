@@ -9,7 +9,7 @@ import msgspec
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
-from peerd.derive.imports.entrances import hbone_port, sidecar_port, status_addresses
+from peerd.derive.imports.gateway_addresses import hbone_port, sidecar_port, status_addresses
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -28,7 +28,7 @@ from peerd.model.federation import (
 )
 from peerd.model.keys import DRAINING_WEIGHT, SERVICE_TYPE
 from peerd.model.kube.core import Service
-from peerd.model.kube.gateway import Gateway, entrance_classes
+from peerd.model.kube.gateway import Gateway, east_west_classes
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.links import LinkProblem
 
@@ -65,7 +65,7 @@ class OwnPeerInfo:
         )
 
     def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
-        is_east_west = gateway.spec.gateway_class_name in entrance_classes(self._settings.mode)
+        is_east_west = gateway.spec.gateway_class_name in east_west_classes(self._settings.mode)
         if not is_east_west or untrusted(gateway, self._settings) is not None:
             return None
         return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None

@@ -17,7 +17,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels
 from peerd.derive.local.entry_facts import merged_labels
 from peerd.derive.local.pod_facts import PodShape
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.derive.workloads.endpoints import by_service, takes_names
@@ -169,7 +169,11 @@ class LocalPodGroups:
 
     def _wanted(self, ctx: Context, key: str, scoped: ScopedService) -> _Wanted | None:
         """Return a shared Service with the subsets of all its names, unless it needs no groups."""
-        if not self._given.settings.mode.has_istiod or scoped.definition is None or is_narrow(key):
+        if (
+            not self._given.settings.mode.has_istiod
+            or scoped.definition is None
+            or is_per_pod_or_cluster(key)
+        ):
             return None
         info = scoped.info
         hosts = dict.fromkeys(scoped.hosts)

@@ -24,7 +24,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import Definition
-from peerd.derive.names.narrow_names import Narrowed, is_narrow
+from peerd.derive.names.per_pod_names import PerPodHostnames, is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
@@ -46,7 +46,7 @@ from peerd.model.record import Record
 # The service, the endpoints' namespace, their service account, and whether they have only a sidecar.
 _AccountKey = tuple[str, str, str, bool]
 
-_NOT_NARROWED = Narrowed()
+_NO_HOSTNAMES = PerPodHostnames()
 
 
 class Account(Record, frozen=True):
@@ -77,7 +77,7 @@ def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[CapacityKey, i
 
 
 class Summaries:
-    """FederatedService records under `<namespace>/<name>`. Peers do not get those of narrow names.
+    """FederatedService records under `<namespace>/<name>`. Peers do not get those of per-Pod names.
 
     *closed* has the services that no other cluster may call.
     """
@@ -135,7 +135,7 @@ class Summaries:
             scoped,
             self._summary,
             joined=(
-                given.global_services.narrow.table,
+                given.global_services.per_pod.table,
                 bridges.table,
                 self.routed.table,
                 self._services,
@@ -151,14 +151,14 @@ class Summaries:
         mesh = self._mesh.of(ctx)
         sets, sidecars = self._reachable(ctx, scoped), self.sidecars(ctx, scoped)
         bridge = ctx.same(self.bridges)
-        narrowed = ctx.same(self._global_services.narrow.table) or _NOT_NARROWED
+        pod_hostnames = ctx.same(self._global_services.per_pod.table) or _NO_HOSTNAMES
         local_host = self._global_services.local_host(definition.name, definition.namespace)
         service, namespace = ctx.same(self._services), ctx.get(self._mesh.namespaces, definition.namespace)
         summary = FederatedService(
             name=definition.name,
             namespace=definition.namespace,
             global_host=definition.host,
-            local_host=definition.host if is_narrow(definition.name) else local_host,
+            local_host=definition.host if is_per_pod_or_cluster(definition.name) else local_host,
             scope=definition.scope,
             takeover=scoped.reach.takeover,
             aliases=scoped.aliases,
@@ -175,8 +175,8 @@ class Summaries:
             headless=definition.headless,
             affinity_seconds=definition.affinity_seconds,
             ip_family=definition.ip_family,
-            cluster_name=narrowed.cluster,
-            pods=tuple(self._named_pods(ctx, narrowed)),
+            cluster_name=pod_hostnames.cluster,
+            pods=tuple(self._named_pods(ctx, pod_hostnames)),
             steering=scoped.steering,
             audience=self.audiences.of(ctx, scoped),
             protection=self._protection(ctx, scoped, definition, local_host),
@@ -220,13 +220,13 @@ class Summaries:
             return replace(told, closed=hosts, open_by_grant=tuple(h for h in hosts if h not in told.closed))
         return told
 
-    def _named_pods(self, ctx: Context, narrowed: Narrowed) -> Iterable[NamedPod]:
+    def _named_pods(self, ctx: Context, pod_hostnames: PerPodHostnames) -> Iterable[NamedPod]:
         """Yield the Pods that have a name of their own.
 
         A name is ready only after it has its address: until then, our ztunnels refuse calls to it.
         """
-        for hostname, pods in narrowed.pods.items():
-            service, names = narrowed.services.get(hostname), tuple(pod.name for pod in pods)
+        for hostname, pods in pod_hostnames.pods.items():
+            service, names = pod_hostnames.services.get(hostname), tuple(pod.name for pod in pods)
             ready = service is not None and bool(self.capacity(ctx, service))
             yield NamedPod(hostname, ready, () if names == (hostname,) else names)
 

@@ -15,7 +15,7 @@ from peerd.derive.gateways.ambient_endpoints import AmbientEndpoints, has_hbone_
 from peerd.derive.gateways.bridge_routes import BridgeRoutes
 from peerd.derive.gateways.gateway_endpoints import RANKED, Member, places
 from peerd.derive.gateways.sidecar_endpoints import SidecarEndpoints
-from peerd.derive.imports.entrances import hbone_port, sidecar_port
+from peerd.derive.imports.gateway_addresses import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.global_names import global_load_balancing

@@ -4,7 +4,7 @@ from peerd.derive.imports.candidates import select_addresses
 from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.pod_facts import NodeEntrance, PodFacts
+from peerd.derive.local.pod_facts import NodeAddresses, PodFacts
 from peerd.limits import TOLD_NODES
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import EAST_WEST_CLASS
@@ -15,10 +15,10 @@ class NodePorts:
     """Chooses the nodes that this cluster announces."""
 
     def __init__(
-        self, engine: Engine, settings: Settings, nodes: Input[str, NodeEntrance], pods: Input[str, PodFacts]
+        self, engine: Engine, settings: Settings, nodes: Input[str, NodeAddresses], pods: Input[str, PodFacts]
     ) -> None:
         namespaces = frozenset(trusted_namespaces(EAST_WEST_CLASS, settings))
-        self._nodes = engine.index("all node entrances", nodes, lambda _name, _node: (ONLY,))
+        self._nodes = engine.index("all node addresses", nodes, lambda _name, _node: (ONLY,))
         near = engine.filter("Pods beside gateways", (pods,), lambda pod: pod.shape.namespace in namespaces)
         self._pods = engine.index(
             "Pods by namespace of gateways", near, lambda _uid, pod: (pod.shape.namespace,)

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
-from peerd.derive.imports.entrances import hbone_port, sidecar_port
+from peerd.derive.imports.gateway_addresses import hbone_port, sidecar_port
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts

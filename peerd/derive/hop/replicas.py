@@ -3,7 +3,7 @@
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.own_gateway import ProbeTargets, probe_targets
 from peerd.derive.hop.links import HopLinks, wants_hop
-from peerd.derive.imports.entrances import hbone_port
+from peerd.derive.imports.gateway_addresses import hbone_port
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT

@@ -82,7 +82,7 @@ class HopUpstreams:
         for link in sorted(links.used):
             if peer := ctx.get(self._peers, link):
                 hosts.update(peer.addresses, (host for host, _ in peer.announced))
-            if known := ctx.get(self._gateways.entrances, link):
+            if known := ctx.get(self._gateways.gateway_addresses, link):
                 hosts.update(address.value for address, _ in (*known.used, *known.spare, *known.reserves))
         hops = (each.gateway for each in ctx.get(self._replicas.usable, ONLY) or ())
         return HopRelay({(each.value, HOP_PORT): str(each.identity) for each in hops}, tuple(sorted(hosts)))

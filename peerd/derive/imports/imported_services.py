@@ -21,7 +21,7 @@ from peerd.derive.imports.network_gateways import NetworkGateways, remote_networ
 from peerd.derive.imports.waiting_imports import ImportKey, Lag, WaitingImports
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.incremental.steps import Gradual, Stepwise
-from peerd.derive.incremental.tables import Glance
+from peerd.derive.incremental.tables import UntrackedRead
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.port_order import capacity_of_port
 from peerd.derive.local.services import ServiceInfo
@@ -300,7 +300,7 @@ class Imports:
             return None
         if imported.service is service and imported.origin == source.origin_of(key[1]):
             return imported
-        return self._import(Glance(self.table, key), key, service)
+        return self._import(UntrackedRead(self.table, key), key, service)
 
     def _lag_of(self, key: ImportKey) -> Lag:
         old = self.table.values.get(key)

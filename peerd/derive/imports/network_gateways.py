@@ -10,7 +10,12 @@ import msgspec
 from peerd.derive.addresses import parse_address
 from peerd.derive.given import Given
 from peerd.derive.imports.duplicate_links import DuplicateLinks
-from peerd.derive.imports.entrances import Entrances, find_entrances, hbone_port, is_automatic
+from peerd.derive.imports.gateway_addresses import (
+    GatewayAddresses,
+    find_gateway_addresses,
+    hbone_port,
+    is_automatic,
+)
 from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.incremental.steps import Gradual
@@ -71,7 +76,12 @@ def remote_network(gateway: Gateway, view: PeerView | None) -> str:
 
 
 def network_gateways(
-    gateway: Gateway, view: PeerView | None, mesh: MeshFacts, entrances: Entrances, *, spare: bool = False
+    gateway: Gateway,
+    view: PeerView | None,
+    mesh: MeshFacts,
+    gateway_addresses: GatewayAddresses,
+    *,
+    spare: bool = False,
 ) -> tuple[NetworkGateway, ...]:
     """Return the gateways into the network of an istio-remote Gateway: one for each valid address, in order.
 
@@ -87,10 +97,13 @@ def network_gateways(
     account, namespace = gateway.service_account, meta.namespace
     if info is not None and info.gateway_service_account and not GATEWAY_ACCOUNT.read(meta):
         account, namespace = info.gateway_service_account, info.gateway_namespace or namespace
-    addresses = [(*entrance, False, 0) for entrance in entrances.used]
+    addresses = [(*gateway_address, False, 0) for gateway_address in gateway_addresses.used]
     if spare:
-        addresses += [(*entrance, True, 0) for entrance in entrances.spare]
-        addresses += [(*entrance, True, number) for number, entrance in enumerate(entrances.reserves, 1)]
+        addresses += [(*gateway_address, True, 0) for gateway_address in gateway_addresses.spare]
+        addresses += [
+            (*gateway_address, True, number)
+            for number, gateway_address in enumerate(gateway_addresses.reserves, 1)
+        ]
     gateways: list[NetworkGateway] = []
     for address, from_peer, is_spare, reserve in addresses:
         ip = parse_address(address.value)
@@ -157,13 +170,13 @@ class NetworkGateways:
         wrong = engine.derive_many("wrong gateways", given.inputs.gateways, self._check)
         self.remote = engine.derive("remote gateways", given.inputs.gateways, self._remote)
         self.duplicates = DuplicateLinks(engine, given, self.remote)
-        self.entrances = engine.derive(
-            "entrances of peers",
+        self.gateway_addresses = engine.derive(
+            "gateway addresses of peers",
             self.remote,
-            self._entrances,
+            self._gateway_addresses,
             joined=(given.inputs.views, given.inputs.histories),
         )
-        joined = (given.inputs.views, self.entrances)
+        joined = (given.inputs.views, self.gateway_addresses)
         self.health = engine.derive(
             "health of links",
             self.remote,
@@ -183,7 +196,7 @@ class NetworkGateways:
         self.probed = engine.derive_many("probed gateways", self.remote, self._probed, joined=joined)
         self.diagnostics = (
             wrong,
-            engine.derive_many("outdated links", self.entrances, _check_entrances),
+            engine.derive_many("outdated links", self.gateway_addresses, _check_gateway_addresses),
         )
         self._views = given.inputs.views
         self.by_network = engine.index(
@@ -247,9 +260,9 @@ class NetworkGateways:
             return None
         return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
 
-    def _entrances(self, ctx: Context, _key: str, gateway: Gateway) -> Entrances:
+    def _gateway_addresses(self, ctx: Context, _key: str, gateway: Gateway) -> GatewayAddresses:
         view = ctx.same(self._views)
-        return find_entrances(
+        return find_gateway_addresses(
             gateway,
             None if view is None or view.freshness is Freshness.EXPIRED else view.info,
             lambda host: self._own.may_be_elsewhere(ctx, host, self._settings.domain),
@@ -260,14 +273,14 @@ class NetworkGateways:
         )
 
     def _find_gateways(self, ctx: Context, gateway: Gateway, *, spare: bool) -> tuple[NetworkGateway, ...]:
-        view, entrances = ctx.same(self._views), ctx.same(self.entrances)
-        if entrances is None:
+        view, gateway_addresses = ctx.same(self._views), ctx.same(self.gateway_addresses)
+        if gateway_addresses is None:
             return ()
         # Istiod knows only the Gateway, not the data from its peer. But on port 15008, a mirror replaces it.
         is_replaced = hbone_port(gateway) == HBONE_PORT
         if self._is_addon and (gateway.metadata.labels.get(keys.NETWORK) or not is_replaced):
             view = None
-        return network_gateways(gateway, view, self._mesh.of(ctx), entrances, spare=spare)
+        return network_gateways(gateway, view, self._mesh.of(ctx), gateway_addresses, spare=spare)
 
     def _gateways(
         self, ctx: Context, _key: str, gateway: Gateway
@@ -316,13 +329,17 @@ def _same_links(old: tuple[NetworkGateway, ...], new: tuple[NetworkGateway, ...]
     return {each.gateway for each in old} == {each.gateway for each in new}
 
 
-def _check_entrances(_ctx: Context, key: str, entrances: Entrances) -> dict[str, Diagnostic]:
+def _check_gateway_addresses(
+    _ctx: Context, key: str, gateway_addresses: GatewayAddresses
+) -> dict[str, Diagnostic]:
     where, field = f"Gateway/{key}", "spec.addresses"
     problems: dict[str, Diagnostic] = {}
-    if entrances.outdated is not None:
-        problem = LinkProblem.LinkOutdated(where, field, entrances.outdated.message, entrances.outdated.fix)
+    if gateway_addresses.outdated is not None:
+        problem = LinkProblem.LinkOutdated(
+            where, field, gateway_addresses.outdated.message, gateway_addresses.outdated.fix
+        )
         problems.update(keyed([problem]))
-    if entrances.refused:
-        addresses = ", ".join(entrances.refused)
+    if gateway_addresses.refused:
+        addresses = ", ".join(gateway_addresses.refused)
         problems.update(keyed([LinkProblem.AnnouncedAddressRefused(where, field, addresses)]))
     return problems

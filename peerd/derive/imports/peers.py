@@ -4,7 +4,13 @@ import msgspec
 
 from peerd.derive.given import Given
 from peerd.derive.imports.draining import remaining_share
-from peerd.derive.imports.entrances import XDS_LISTENER, Entrances, hbone_port, is_automatic, xds_port
+from peerd.derive.imports.gateway_addresses import (
+    XDS_LISTENER,
+    GatewayAddresses,
+    hbone_port,
+    is_automatic,
+    xds_port,
+)
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.segments import Segments
@@ -50,14 +56,14 @@ def remote_peer(
     trust_domain: str,
     domains: frozenset[str] = frozenset({DEFAULT_DOMAIN}),
     *,
-    entrances: Entrances = Entrances(),  # noqa: B008 (it is frozen)
+    gateway_addresses: GatewayAddresses = GatewayAddresses(),  # noqa: B008 (it is frozen)
 ) -> RemotePeer | None:
     """Return the peer behind an istio-remote Gateway, or None if the Gateway's configuration is invalid.
 
     *trust_domain* is the mesh's trust domain, which is used if the Gateway names none. *domains* are the
-    domains that the peer's segment may have. *entrances* are the addresses of the peer's gateway. By default,
-    the peer's control plane must run in the same system namespace as ours, and must use the service account
-    from our settings (D14).
+    domains that the peer's segment may have. *gateway_addresses* are the addresses of the peer's gateway. By
+    default, the peer's control plane must run in the same system namespace as ours, and must use the service
+    account from our settings (D14).
     """
     addresses, port, issuer = _addresses(gateway), xds_port(gateway), ISSUER.read(gateway.metadata)
     if not addresses or not 0 < port < 65536 or issuer is None:
@@ -80,9 +86,9 @@ def remote_peer(
         created=meta.creation_timestamp,
         self_peer=settings.cluster_id == (cluster or sent_cluster),
         domains=domains,
-        announced=_announced(entrances, addresses, port),
-        outdated="" if entrances.outdated is None else entrances.outdated.message,
-        record=entrances.record,
+        announced=_announced(gateway_addresses, addresses, port),
+        outdated="" if gateway_addresses.outdated is None else gateway_addresses.outdated.message,
+        record=gateway_addresses.record,
         automatic=is_automatic(gateway),
         pending=is_automatic(gateway) and not hbone_port(gateway),
         revision=meta.annotations.get(LINK_REVISION, ""),
@@ -90,10 +96,12 @@ def remote_peer(
     )
 
 
-def _announced(entrances: Entrances, addresses: tuple[str, ...], port: int) -> tuple[HostPort, ...]:
+def _announced(
+    gateway_addresses: GatewayAddresses, addresses: tuple[str, ...], port: int
+) -> tuple[HostPort, ...]:
     """Return the control plane addresses that the peer announces, except those already in the Gateway."""
     written = {host_port(address, port) for address in addresses}
-    places = (host_port(each.value, each.control_port or port) for each in entrances.announced)
+    places = (host_port(each.value, each.control_port or port) for each in gateway_addresses.announced)
     return tuple(place for place in places if place not in written)
 
 
@@ -109,7 +117,7 @@ class Peers:
         self._views = given.inputs.views
         self._renewed = given.inputs.renewed
         self._gateways = gateways
-        joined = (given.inputs.views, gateways.entrances)
+        joined = (given.inputs.views, gateways.gateway_addresses)
         self.table = engine.derive("peers", gateways.remote, self._peer, joined=joined)
         self.diagnostics = engine.derive_many(
             "peer diagnostics",
@@ -122,9 +130,14 @@ class Peers:
             return None
         trust_domain = self._mesh.of(ctx).identity_domain
         domains = self._segments.peer_domains(ctx, SEGMENT_DOMAINS.read(gateway.metadata))
-        view, entrances = ctx.same(self._views), ctx.same(self._gateways.entrances)
+        view, gateway_addresses = ctx.same(self._views), ctx.same(self._gateways.gateway_addresses)
         remote = remote_peer(
-            gateway, view, self._settings, trust_domain, domains, entrances=entrances or Entrances()
+            gateway,
+            view,
+            self._settings,
+            trust_domain,
+            domains,
+            gateway_addresses=gateway_addresses or GatewayAddresses(),
         )
         if remote and remote.pin and (renewed := ctx.get(self._renewed, remote.pin)):
             return msgspec.structs.replace(remote, renewed=renewed)

@@ -208,7 +208,7 @@ class Context:
         return table.values.get(self._key)
 
 
-class Glance(Context):
+class UntrackedRead(Context):
     """Reads like a transformation, but stores no dependency. In a batch, some tables may be out of date."""
 
     __slots__ = ()

@@ -55,7 +55,7 @@ def node_locality(node: Node) -> Locality | None:
     return None if locality == Locality() else locality
 
 
-class NodeEntrance(Record, frozen=True):
+class NodeAddresses(Record, frozen=True):
     """A node, and the addresses of its node ports. The node's heartbeats do not change this record."""
 
     name: str
@@ -82,7 +82,7 @@ def _family(address: str) -> str:
     return "IPv6" if ":" in address else "IPv4"
 
 
-def node_entrance(node: Node) -> NodeEntrance | None:
+def addresses_of_node(node: Node) -> NodeAddresses | None:
     """Return the addresses at which peers can reach a node's ports, or None if it has no such ports.
 
     A node without conditions, as in a file, counts as ready.
@@ -102,7 +102,7 @@ def node_entrance(node: Node) -> NodeEntrance | None:
         for kind in ("ExternalIP", "InternalIP")
     )
     is_excluded = _NO_LOAD_BALANCERS in marks
-    return NodeEntrance(
+    return NodeAddresses(
         node.metadata.name, external, internal, ready, is_leaving, is_excluded, node.spec.unschedulable
     )
 

@@ -7,7 +7,7 @@ could get the same name, forbidden characters are replaced and a hash of the ori
 import hashlib
 import re
 
-from peerd.model.generated import DETOUR_PREFIX, SECOND_PREFIX
+from peerd.model.generated import SECOND_PREFIX, SYNTHETIC_PREFIX
 from peerd.model.keys import ENTRY_LABEL
 
 LOCAL = "svc"
@@ -69,14 +69,14 @@ def mirrored_name(service: str, text: str) -> str:
     return f"{service}-{_digest(text)}"
 
 
-def detour_name(host: str) -> str:
+def synthetic_waypoint_name(host: str) -> str:
     """Return a name that is valid for a Service: one DNS label."""
-    return f"{DETOUR_PREFIX}{host.partition('.')[0][:38]}-{_digest(host)}"
+    return f"{SYNTHETIC_PREFIX}{host.partition('.')[0][:38]}-{_digest(host)}"
 
 
 def second_entry_name(host: str) -> str:
     """Return the name of the ServiceEntry that adds the peers to the mixed name *host*."""
-    return SECOND_PREFIX + detour_name(host).removeprefix(DETOUR_PREFIX)
+    return SECOND_PREFIX + synthetic_waypoint_name(host).removeprefix(SYNTHETIC_PREFIX)
 
 
 def private_selector(host: str) -> tuple[tuple[str, str], ...]:

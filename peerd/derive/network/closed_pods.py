@@ -15,7 +15,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.network.ends import Ends, PeerEnds, gateway_without_pods
 from peerd.derive.network.openings import find_openings
@@ -76,7 +76,7 @@ class ClosedPods:
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:
         info, names = scoped.info, self._given.global_services
-        if scoped.definition is None or not self.has_policies(ctx) or is_narrow(key):
+        if scoped.definition is None or not self.has_policies(ctx) or is_per_pod_or_cluster(key):
             return None
         drops = list(
             islice(self._without_consent(ctx, info, self._gateways(ctx)), NETWORK_POLICY_DROPS.value)

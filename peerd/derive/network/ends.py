@@ -6,7 +6,7 @@ Equal Pods are one end without addresses, so these tables do not change when a P
 from collections.abc import Iterable, Iterator, Sequence
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
-from peerd.derive.imports.entrances import hbone_port
+from peerd.derive.imports.gateway_addresses import hbone_port
 from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, Selection, SelectorIndex, freeze

@@ -8,7 +8,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.network.closed_pods import FIELD, ClosedPods
 from peerd.derive.network.ends import OTHER_CLUSTERS, Ends
@@ -40,7 +40,7 @@ def only_through_waypoint(
     """
 
     def check(ctx: Context, key: str, scoped: ScopedService) -> Diagnostic | None:
-        if not scoped.waypoint or is_narrow(key) or not ends.has_policies(ctx):
+        if not scoped.waypoint or is_per_pod_or_cluster(key) or not ends.has_policies(ctx):
             return None
         info = scoped.info
         waypoints = waypoint_pods(ctx, ends, exports, info)
@@ -75,7 +75,7 @@ class InboundDrops:
         self.table = engine.derive("dropped calls of peers", given.global_services.scoped, self._check)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:
-        if scoped.definition is None or is_narrow(key) or not self._ends.has_policies(ctx):
+        if scoped.definition is None or is_per_pod_or_cluster(key) or not self._ends.has_policies(ctx):
             return None
         found = find_openings(islice(self._drops(ctx, scoped.info), NETWORK_POLICY_DROPS.value))
         problems = (

@@ -20,7 +20,7 @@ from peerd.derive.labels import Labels
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.network.closed_pods import FIELD
 from peerd.derive.network.ends import Ends, Group, connections_to_gateways, peer_pod
@@ -35,7 +35,7 @@ from peerd.model.dangers import Danger, Proxies
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.network_policies import DROPS, NetworkPolicyProblem
 from peerd.model.record import Record
-from peerd.model.routing import ClusterRoute
+from peerd.model.routing import ClusterShare
 
 
 class _Way(Record, frozen=True):
@@ -110,14 +110,16 @@ class OutboundDrops:
         )
 
     def diagnostics(
-        self, engine: Engine, routes: Collection[str, tuple[ClusterRoute, ...]]
+        self, engine: Engine, call_shares: Collection[str, tuple[ClusterShare, ...]]
     ) -> Collection[str, Diagnostic]:
-        """Return the problems of all Services. A drop is an error only while *routes* send calls into it."""
+        """Return the problems of all Services. A drop is an error only while *call_shares* lead into it."""
 
         def problems(ctx: Context, _key: str, found: _Result) -> dict[str, Diagnostic]:
-            unusual = ctx.find(routes, found.name) if found.failing else ()
+            unusual = ctx.find(call_shares, found.name) if found.failing else ()
             spared = {
-                to.peer for to in unusual if not to.route.is_called or to.route.left_by & Proxies.ENVOYS
+                to.peer
+                for to in unusual
+                if not to.call_share.is_called or to.call_share.left_by & Proxies.ENVOYS
             }
             fails = found.failing - spared
             warning = NetworkPolicyProblem.NetworkPolicyDropsCaller
@@ -130,7 +132,7 @@ class OutboundDrops:
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> _Result | None:
         """Judge the way of each known caller of a Service to each of its peers."""
-        if scoped.definition is None or is_narrow(key) or not self._ends.has_policies(ctx):
+        if scoped.definition is None or is_per_pod_or_cluster(key) or not self._ends.has_policies(ctx):
             return None
         ends, info = self._ends, scoped.info
         ordinary, of_global_name = (

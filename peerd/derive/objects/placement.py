@@ -15,7 +15,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import SelectorIndex
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.generated import Outside
 from peerd.model.kube.meta import oldest_first
@@ -105,7 +105,10 @@ class EntryPlacements:
                 facts is not None and not facts.terminating and ctx.ask(self._mesh.discovered, namespace)
             )
             return EntryPlacement(namespace if is_usable and self._is_in_mesh(ctx, namespace) else system)
-        if is_narrow(service) and (scoped := ctx.get(self._global_services.scoped, service)) is not None:
+        if (
+            is_per_pod_or_cluster(service)
+            and (scoped := ctx.get(self._global_services.scoped, service)) is not None
+        ):
             return EntryPlacement(namespace, scoped.info.selector, has_workload_entries=False)
         selection = ctx.get(self._selections, service)
         if selection is None:
@@ -185,7 +188,12 @@ class EntryPlacements:
         or Pod, and a hostname that gets no endpoints because its calls would skip a policy.
         """
         info = scoped.info
-        if scoped.definition is None or info.source != SERVICE or not info.selector or is_narrow(key):
+        if (
+            scoped.definition is None
+            or info.source != SERVICE
+            or not info.selector
+            or is_per_pod_or_cluster(key)
+        ):
             return None
         if self._global_services.is_closed(ctx, scoped.definition.key):
             return None

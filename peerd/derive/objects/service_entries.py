@@ -27,7 +27,7 @@ from peerd.derive.names.generated_names import (
     service_entry_name,
 )
 from peerd.derive.names.global_names import GlobalName, target_port
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.segments import Segments
 from peerd.derive.objects.placement import EntryPlacement, EntryPlacements
 from peerd.model import keys
@@ -176,7 +176,7 @@ class GlobalServiceEntries(ABC):
                 targets.append((host.name.key, target))
         info = None if main is None or main.closed else self._global_services.own_service(ctx, main.name)
         placement = self._placement.of(ctx, service, own=info is not None)
-        source = "" if info is None or is_narrow(service) else info.source
+        source = "" if info is None or is_per_pod_or_cluster(service) else info.source
         by_waypoint = info is not None and info.service.ingress_use_waypoint
         is_cut = any(len(to.ports) >= MOST_PORTS for to in entries) and any(
             len(to.name.ports) > MOST_PORTS for to in hosts
@@ -202,7 +202,7 @@ class GlobalServiceEntries(ABC):
         name = host.name
         object_name = service_entry_name(name.namespace, name.name, host.role)
         private_label = LOCAL_ENTRY_LABEL if host.role == LOCAL else ENTRY_LABEL
-        if name.is_alias or is_narrow(name.name):
+        if name.is_alias or is_per_pod_or_cluster(name.name):
             private_label = alias_label(name.host)
         waypoint_labels, annotations = self._waypoint_metadata(ctx, local, placement)
         return GeneratedServiceEntry(

@@ -5,7 +5,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.model.address import IPFamilies, ip_text
 from peerd.model.generated import GeneratedServiceImport
 
@@ -64,4 +64,4 @@ class ServiceImports:
 
 
 def _is_exported(name: GlobalName) -> bool:
-    return name.host == clusterset_host(name.name, name.namespace) and not is_narrow(name.name)
+    return name.host == clusterset_host(name.name, name.namespace) and not is_per_pod_or_cluster(name.name)

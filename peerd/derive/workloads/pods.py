@@ -36,7 +36,7 @@ class Pods:
             given.own_addresses,
             lambda pod: pod_uid(given.settings.cluster_id, pod.shape.namespace, pod.name),
         )
-        self._names = endpoints.global_services.narrow.of_pod
+        self._names = endpoints.global_services.per_pod.of_pod
         joined = (slices.of_pod, self._reused.lost, self._names)
         self.wire = engine.derive("pod workloads", given.inputs.pods, self._workload, joined=joined)
         self.copies = engine.derive_many("copies of foreign pods", slices.foreign, self._copy)

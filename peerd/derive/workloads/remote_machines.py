@@ -43,17 +43,19 @@ class RemoteMachines:
             "networks of machines", all_machines, lambda _ctx, _key, names: _networks(names)
         )
         self._networks.common = True  # every global service reads this table
-        self._entrances = engine.derive("own entrance for machines", info, self._own_entrance)
+        self._own_gateways = engine.derive("own gateway address for machines", info, self._find_own_gateway)
         self.gateways = engine.derive_many(
-            "own gateways for machines", self._entrances, lambda _ctx, _key, entrance: entrance.workloads
+            "own gateways for machines",
+            self._own_gateways,
+            lambda _ctx, _key, own_gateway: own_gateway.workloads,
         )
 
     def gateway(self, ctx: Context, network: str) -> GatewayAddress | None:
         """Return the address of our own gateway, if *network* is ours and there are machines elsewhere."""
         if network != self._mesh.of(ctx).network:
             return None
-        entrance = ctx.get(self._entrances, ONLY)
-        return None if entrance is None else entrance.address
+        own_gateway = ctx.get(self._own_gateways, ONLY)
+        return None if own_gateway is None else own_gateway.address
 
     def services(
         self,
@@ -98,7 +100,7 @@ class RemoteMachines:
         allowed = MACHINES.read(namespace)
         return network if allowed else None
 
-    def _own_entrance(self, ctx: Context, _key: str, info: PeerInfo) -> "_Entrance | None":
+    def _find_own_gateway(self, ctx: Context, _key: str, info: PeerInfo) -> "_OwnGateway | None":
         if ctx.get(self._networks, ONLY) is None:
             return None
         gateways = []
@@ -124,10 +126,10 @@ class RemoteMachines:
         if not gateways:
             return None
         workloads = (gateway_workload(gateway) for gateway in gateways)
-        return _Entrance(gateways[0].address, {workload.uid: workload for workload in workloads})
+        return _OwnGateway(gateways[0].address, {workload.uid: workload for workload in workloads})
 
 
-class _Entrance(Record, frozen=True):
+class _OwnGateway(Record, frozen=True):
     """Our own gateway: its first address (used for `network_gateway`) and its Workloads by uid."""
 
     address: GatewayAddress

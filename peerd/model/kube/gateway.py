@@ -13,7 +13,7 @@ ISTIOS_EAST_WEST_CLASS = "istio-east-west"
 EAST_WEST_CLASSES = frozenset({EAST_WEST_CLASS, ISTIOS_EAST_WEST_CLASS})
 
 
-def entrance_classes(mode: RunMode) -> frozenset[str]:
+def east_west_classes(mode: RunMode) -> frozenset[str]:
     """Return the classes of the gateways that peers call. In mode addon, Istio's serves remote secrets."""
     return frozenset({EAST_WEST_CLASS}) if mode == RunMode.ADDON else EAST_WEST_CLASSES
 

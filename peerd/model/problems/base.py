@@ -26,12 +26,12 @@ class Problem(Generic[*Arguments]):
     """One kind of problem. Its name in its `Area` is its code, which never changes after a release.
 
     *text* says what is wrong, and *fix* what to do. Both are templates for `str.format`. The type arguments
-    are the types of their placeholders, in the order in which these first appear. *reason* is needed
+    are the types of their variables, in the order in which these first appear. *reason* is needed
     only if a condition of its own shows the problem, under another word than the code. *without_istiod*
-    replaces a *fix* that needs an istiod in the clusters that have none. It has no placeholders.
+    replaces a *fix* that needs an istiod in the clusters that have none. It has no variables.
 
     The other arguments are only for the reference, whose reader sees neither an object nor the values of the
-    placeholders. *subject* stands before a *text* that begins with its verb. *means* and *remedy* replace a
+    variables. *subject* stands before a *text* that begins with its verb. *means* and *remedy* replace a
     *text* or *fix* that says too little without these values.
     """
 
@@ -51,7 +51,7 @@ class Problem(Generic[*Arguments]):
         self.text, self.fix, self.reason, self.without_istiod = text, fix, reason, without_istiod
         self.means, self.remedy = means or f"{subject} {text}".lstrip(), remedy or fix
         names = (name for _, name, _, _ in Formatter().parse(f"{text} {fix}") if name)
-        self.placeholders = tuple(dict.fromkeys(names))
+        self.variables = tuple(dict.fromkeys(names))
 
     def __set_name__(self, area: type[Area], name: str) -> None:
         self.code, self.reason = name, self.reason or name
@@ -61,7 +61,7 @@ class Problem(Generic[*Arguments]):
     ) -> Diagnostic:
         """Return the record which says that *field* of the object *obj* has this problem."""
         given: tuple[object, ...] = arguments
-        values = dict(zip(self.placeholders, given, strict=True))
+        values = dict(zip(self.variables, given, strict=True))
         text, fix = self.text.format_map(values), self.fix.format_map(values)
         return Diagnostic(obj, field, text, fix, self.severity, where, blocks_start, self.code)
 

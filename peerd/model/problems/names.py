@@ -115,7 +115,7 @@ class NameProblem(Area):
     )
 
 
-class NarrowNameProblem(Area):
+class PerPodNameProblem(Area):
     """Missing names of one cluster or Pod."""
 
     guide = "apps/stateful-services.md"

@@ -8,14 +8,14 @@ from itertools import islice
 from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
-from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.limits import CHANGE_NAMES, CHANGES, hit
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import FederatedName, ServedName
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
-from peerd.model.routing import USUAL, CallShare, ClusterRoute, Effect, Reason
+from peerd.model.routing import USUAL, CallShare, ClusterShare, Effect, Reason
 from peerd.observe.page import verdicts
 from peerd.observe.page.verdicts import Paths, badge
 from peerd.peering.core.session import PeerState
@@ -62,9 +62,9 @@ class History:
         self._names = names
         self._of_peers: deque[Change] = deque(maxlen=CHANGES.value)
         self._of_names: deque[Change] = deque(maxlen=CHANGES.value)
-        # The present state of each peer and of each unusual route, with the name of the cluster.
+        # The present state of each peer and of each unusual share, with the name of the cluster.
         self._peers: dict[ObjectKey, tuple[str, list[str]]] = {}
-        self._routes: dict[tuple[str, str], ClusterRoute] = {}
+        self._call_shares: dict[tuple[str, str], ClusterShare] = {}
         self._shared: dict[str, FederatedName] = {}
 
     def changes(self) -> tuple[Change, ...]:
@@ -91,12 +91,12 @@ class History:
     def committed(self, commit: Commit, *, is_starting: bool) -> None:
         """While peerd *is_starting*, it has only a part of its objects, so changes mean nothing."""
         groups: dict[tuple[str, str, Diagnostic], list[str]] = defaultdict(list)
-        for (name, link), each in commit.routes:
-            before = self._routes.pop((name, link), None)
+        for (name, link), each in commit.call_shares:
+            before = self._call_shares.pop((name, link), None)
             if each is not None:
-                self._routes[name, link] = each
+                self._call_shares[name, link] = each
             known = each or (before if before and self._names.has(name, link) else None)
-            old, new = before.route if before else USUAL, each.route if each else USUAL
+            old, new = before.call_share if before else USUAL, each.call_share if each else USUAL
             if known is not None and (verdict := self._of_change(name, old, new)):
                 groups[known.cluster, link, verdict].append(name)
         for service, obstacles in commit.obstacles:
@@ -118,7 +118,10 @@ class History:
             if new is not None:
                 self._shared[key] = new
             # The names of single Pods come and go in each rollout, and a cut list does not tell who has left.
-            if any(to and (is_narrow(to.service) or to.others > len(to.clusters)) for to in (old, new)):
+            if any(
+                to and (is_per_pod_or_cluster(to.service) or to.others > len(to.clusters))
+                for to in (old, new)
+            ):
                 continue
             before, after = (
                 {*to.clusters, *[self._cluster] * to.own} if to else set[str]() for to in (old, new)
@@ -140,7 +143,7 @@ class History:
         _add(self._of_names, replace(change, names=tuple(sorted(change.names)[: CHANGE_NAMES.value])))
 
     def _of_change(self, name: str, old: CallShare, new: CallShare) -> Diagnostic | None:
-        """Judge the change of one cluster's route. Only a change that moves or fails calls is a warning."""
+        """Judge the change of one cluster's share. Only a change that moves or fails calls is a warning."""
         if (old.text, old.effect, old.is_called) == (new.text, new.effect, new.is_called):
             return None
         text = f"it {new.text}" + (f"; its share was {old.percent:g} %" if old.part else "")

@@ -11,7 +11,7 @@ from typing import Any, TypeVar, cast
 from msgspec.structs import replace
 
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.kube.gateway import entrance_classes
+from peerd.model.kube.gateway import east_west_classes
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
@@ -216,7 +216,7 @@ class ClusterFacts(Record, frozen=True, gc=True, dict=True):
     @property
     def gateways(self) -> tuple[Tree, ...]:
         """The cluster's own east-west gateways; raises UnknownError."""
-        classes = entrance_classes(self.mode)
+        classes = east_west_classes(self.mode)
         return tuple(tree for tree in self.items("gateways") if tree["spec"]["gatewayClassName"] in classes)
 
     @property

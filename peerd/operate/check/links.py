@@ -56,7 +56,7 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Diagnostic:
         (each for name in (ACCEPTED, PROGRAMMED) if (each := by_type.get(name, {})).get("status") == "False"),
         None,
     )
-    addresses = _entrances(here, tree)
+    addresses = _gateway_addresses(here, tree)
     if refused is None and (other := _announced_instead(here, tree)):
         state = f"has node ports that no peer learns, because the gateway in {other} is older"
         problem = CheckProblem.GatewayNotReady(
@@ -96,7 +96,7 @@ def _announced_instead(here: ClusterFacts, tree: Tree) -> str:
     return ""
 
 
-def _entrances(here: ClusterFacts, tree: Tree) -> list[str]:
+def _gateway_addresses(here: ClusterFacts, tree: Tree) -> list[str]:
     """For a NodePort gateway, only peerd's debug page has the addresses at which peers reach it."""
     if annotation(tree, SERVICE_TYPE.name).lower() == "nodeport":
         try:

@@ -10,7 +10,7 @@ from peerd.operate.join import (
     access,
     card_peers,
     choosing,
-    entrance,
+    gateway_exposure,
     gateways,
     images,
     istiod,
@@ -115,7 +115,7 @@ async def _plan_peerds(plan: Plan, sites: Sequence[Site], joining: set[Site]) ->
             images.check_downgrade(plan, site, installed[site], after, has_other_work=has_other_work)
             await gateways.check_limits(plan, site, installed[site], after)
             await gateways.check_removal(plan, site, installed[site], after, sites)
-            await entrance.plan_move(plan, site, installed[site], after, sites)
+            await gateway_exposure.plan_move(plan, site, installed[site], after, sites)
         if after and site in new:
             access.check_new(plan, site, after, installed)
 

@@ -16,7 +16,16 @@ from peerd.operate.install import fit, readiness, script
 from peerd.operate.install.install_file import GATEWAY_API, InstallFile, InvalidInstallFileError
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import Values, releases, with_defaults
-from peerd.operate.join import access, choices, choosing, entrance, gateways, images, later_objects, values
+from peerd.operate.join import (
+    access,
+    choices,
+    choosing,
+    gateway_exposure,
+    gateways,
+    images,
+    later_objects,
+    values,
+)
 from peerd.operate.join.live import Live, read_objects
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import NAMES
@@ -43,7 +52,7 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
     if not (planned := _releases(plan, site, wanted, kept, live)):
         return None
     after = _values_of(planned)
-    entrance.check(plan, site, live.values, after)
+    gateway_exposure.check(plan, site, live.values, after)
     changing = choosing.to_change(plan, site, live, after)
     changes = [*changing.values(), *values.changes(live.values, after)]
     other = images.other_chart_version(site)
@@ -71,9 +80,9 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
     # An interrupted move was accepted already, so its choices count like flags.
     flags = journal.choices if journal.moves else choosing.asked(site)
     if changing.keys() & {choices.INTERNAL, choices.NODE_PORTS}:
-        entrance.note_move(site, live, after)
-    entrance.check_class(plan, site, live, after)
-    entrance.note_new_scheme(site, live, after)
+        gateway_exposure.note_move(site, live, after)
+    gateway_exposure.check_class(plan, site, live, after)
+    gateway_exposure.note_new_scheme(site, live, after)
     access.check(plan, site, live, after, flags)
     node_ports = f"run the command again with `{choices.NODE_PORTS.flag(choices.ON, str(site))}`"
     actions: tuple[Action, ...] = (
@@ -113,7 +122,7 @@ async def plan_releases(plan: Plan, site: Site, charts: str, sites: Sequence[Sit
     if not (planned := _releases(plan, site, wanted, _found(site), live)):
         return None
     after = _values_of(planned)
-    entrance.check(plan, site, {}, after)
+    gateway_exposure.check(plan, site, {}, after)
     _check(plan, site, live.running, after)
     await asyncio.to_thread(_report, plan, site, "--values", partial(fit.check_values, planned))
     for _, now, then in choosing.differences(site, live, after):
@@ -142,7 +151,7 @@ def _releases(plan: Plan, site: Site, wanted: InstallFile, kept: Values, live: L
     except InvalidInstallFileError as error:
         plan.refuse(site, f"--values: {error}")
         return ()
-    chosen = entrance.with_default(live, choices.apply(site.journal.choices, _values_of(ours)))
+    chosen = gateway_exposure.with_default(live, choices.apply(site.journal.choices, _values_of(ours)))
     return tuple(msgspec.structs.replace(release, values=chosen[release.name]) for release in ours)
 
 
@@ -159,7 +168,7 @@ def _upgrades(site: Site, wanted: InstallFile, planned: tuple[Release, ...]) -> 
 
 
 def _check(plan: Plan, site: Site, before: Values, after: Values) -> None:
-    entrance.warn(plan, site, before, after)
+    gateway_exposure.warn(plan, site, before, after)
     choosing.warn(plan, site, before, after)
     if not site.options.image_is_stand_in:
         _report(plan, site, "--image", partial(fit.check_image, site.journal.image))

@@ -21,7 +21,7 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import find_replicas
 from peerd.operate.errors import NotDoneError, refusals_of
 from peerd.operate.install.running_istio import Istio, read_istio
-from peerd.operate.machines import entrance, istiod
+from peerd.operate.machines import istiod, load_balancer
 from peerd.operate.machines.folder import Access, IstiodAccess, files_of, read_owner, write_folder
 from peerd.operate.machines.objects import (
     Machine,
@@ -123,7 +123,7 @@ async def add(
     """
     check_folder(folder, machine)
     plane, objects = await plan(cluster, machine)
-    control_plane = control_plane or await _find_entrance(cluster, plane, say)
+    control_plane = control_plane or await _find_load_balancer(cluster, plane, say)
     for warning in await istiod.account_warnings(cluster, machine) if plane.istio else ():
         say(warning)
     for resource, tree in objects:
@@ -163,7 +163,7 @@ async def renew(
             )
         for warning in await istiod.account_warnings(cluster, machine):
             say(warning)
-    control_plane = control_plane or await _find_entrance(cluster, plane, say)
+    control_plane = control_plane or await _find_load_balancer(cluster, plane, say)
     await _write_folder(cluster, plane, machine, folder, say, address=control_plane)
     say(f"{folder} has a new token, which is valid for {TOKEN_SECONDS // 3600} hours; copy it to the machine")
 
@@ -290,10 +290,10 @@ async def _write(cluster: Cluster, resource: Resource, tree: Tree) -> str:
     return str(outcome)
 
 
-async def _find_entrance(cluster: Cluster, plane: ControlPlane, say: Callable[[str], None]) -> str:
+async def _find_load_balancer(cluster: Cluster, plane: ControlPlane, say: Callable[[str], None]) -> str:
     if plane.istio is None:
-        return await entrance.of_peerd(cluster, plane.overview.system_namespace)
-    return await entrance.of_istiod(cluster, plane.istio, say)
+        return await load_balancer.of_peerd(cluster, plane.overview.system_namespace)
+    return await load_balancer.of_istiod(cluster, plane.istio, say)
 
 
 async def _read_roots(cluster: Cluster, namespace: str, name: str, key: str) -> str:

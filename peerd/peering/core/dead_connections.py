@@ -1,11 +1,11 @@
 """Makes Envoys leave connections that may be dead, in mode addon (decision D113).
 
-When a replica of our gateway goes, the Envoys of peers renew their connections, and so do ours that call
-through it. When connections to a peer have fallen silent, ours renew those that were open at that time.
+When a replica of our gateway goes, the Envoys of peers replace their connections, and so do ours that call
+through it. When connections to a peer have fallen silent, ours replace those that were open at that time.
 
 A replica that fails its readiness probe may just be busy, and its node still answers for its connections.
 So it counts as gone only after a minute in which another one was ready. Peers also wait for a ready replica.
-A waypoint's replica gets a minute too. Then only the Services behind it are renewed, in turns.
+A waypoint's replica gets a minute too. Then only the Services behind it reconnect, in turns.
 """
 
 from collections.abc import Callable, Collection, Iterable
@@ -15,14 +15,14 @@ from typing import Protocol
 
 from peerd.derive.commit import Commit
 from peerd.limits import CONNECTION_RENEWALS, hit
-from peerd.model.changes import RenewedPartsChange
+from peerd.model.changes import ReconnectChange
 from peerd.model.clock import Clock
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.retry import TokenBucket
-from peerd.model.routing import OWN_GATEWAY, Reason, Renewed, ReplicaState
+from peerd.model.routing import OWN_GATEWAY, Reason, Reconnected, ReplicaState
 from peerd.model.work_budget import WorkBudget
-from peerd.peering.core.connection_renewals import RenewalCounts
+from peerd.peering.core.reconnects import ReconnectCounts
 
 _REMOVED_SECONDS = 5.0  # istiod may never tell Envoys of a shorter removal, so their connections would stay
 _REPLICAS_APART = 8.0  # seconds between the verdicts of two replicas that a path is lossy
@@ -34,16 +34,16 @@ _Key = tuple[str, str]
 
 
 class Exports(Protocol):
-    """The renewals that we ask of peers."""
+    """The reconnects that we ask of peers."""
 
-    def renew_connections(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:
+    def replace_connections(self, delay: float, *, is_urgent: bool, only: Collection[str] = ()) -> int:
         """Make their Envoys reconnect after *delay* seconds, to all services or *only* some. Count these."""
 
-    def renewed_exports(self) -> list[str]:
-        """Return the services whose renewal must be stored for the other replicas."""
+    def reconnected_exports(self) -> list[str]:
+        """Return the services whose reconnect must be stored for the other replicas."""
 
-    def follow_renewed_exports(self, names: Collection[str]) -> None:
-        """Receive the stored *names* of the renewed services."""
+    def follow_reconnected_exports(self, names: Collection[str]) -> None:
+        """Receive the stored *names* of the reconnected services."""
 
 
 @dataclass(slots=True)
@@ -55,10 +55,10 @@ class _Pool:
 
 
 class DeadConnections:
-    """Starts renewals, within a limit for each gateway.
+    """Starts reconnects, within a limit for each gateway.
 
     *emit* gives derivation each step of our Envoys. After *wake*, call `tick` often until `is_idle`.
-    *report* gets the gateway, the cause and the number of names of each renewal.
+    *report* gets the gateway, the cause and the number of names of each reconnect.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class DeadConnections:
         clock: Clock,
         budget: WorkBudget,
         exports: Exports,
-        emit: Callable[[list[RenewedPartsChange]], None],
+        emit: Callable[[list[ReconnectChange]], None],
         *,
         wake: Callable[[], None],
         report: Callable[[str, str, int], None],
@@ -75,7 +75,7 @@ class DeadConnections:
         self._clock, self._exports, self._emit = clock, exports, emit
         self._pools: dict[_Key, _Pool] = {}
         self._removed_at: dict[_Key, float] = {}
-        self._counts = RenewalCounts[_Key](budget, self._links_of)
+        self._counts = ReconnectCounts[_Key](budget, self._links_of)
         self._has_read_store = False
         self._replicas: dict[str, ReplicaState] = {}  # of our gateway
         self._busy_since: dict[str, float] = {}
@@ -83,7 +83,7 @@ class DeadConnections:
         self._busy_waypoints: dict[_Key, float] = {}  # since when, by export and replica
         # By gateway:
         self._wanted: dict[str, float] = {}  # connections from before this time may be dead
-        self._renewed: dict[str, tuple[float, TokenBucket]] = {}  # the last such time, and the limit
+        self._reconnected: dict[str, tuple[float, TokenBucket]] = {}  # the last such time, and the limit
 
     def committed(self, commit: Commit) -> None:
         now = self._clock.monotonic()
@@ -121,7 +121,7 @@ class DeadConnections:
         if had_none and self._unready and self._has_ready_replica():
             self._wanted[OWN_GATEWAY] = now
         if one_stops:  # this has no limit, because a Pod stops only once, and its drain does not wait
-            self._renew_own_gateway("a replica of our gateway stops", is_urgent=True)
+            self._reconnect_own_gateway("a replica of our gateway stops", is_urgent=True)
         self._wake()
 
     def _has_ready_replica(self) -> bool:
@@ -138,17 +138,21 @@ class DeadConnections:
         for key in gone:
             del self._busy_waypoints[key]
         if gone:
-            names = self._exports.renew_connections(0, is_urgent=False, only={name for name, _ in gone})
+            names = self._exports.replace_connections(0, is_urgent=False, only={name for name, _ in gone})
             self._report(OWN_GATEWAY, "a replica of a waypoint is no longer ready", names)
 
     def _follow_hop(self, commit: Commit, now: float) -> None:
-        """Renew connections through the local hop once more, after their hostname has left a lossy peer.
+        """Replace connections through the local hop once more, after their hostname has left a lossy peer.
 
         The hop may follow a slower replica than istiod does. It then leads new connections to that peer
         again, and these stay open, because some of their packets arrive.
         """
-        lossy = ((key, to.route) for (key, _), to in commit.routes if to and to.route.reason is Reason.LOSSY)
-        if left := {key for key, route in lossy if not route.share}:
+        lossy = (
+            (key, to.call_share)
+            for (key, _), to in commit.call_shares
+            if to and to.call_share.reason is Reason.LOSSY
+        )
+        if left := {key for key, call_share in lossy if not call_share.share}:
             pools = (key for key in self._pools_of(OWN_GATEWAY) if key[0] in left)
             self._counts.begin(pools, now + _REPLICAS_APART, is_urgent=True)
             self._wake()
@@ -156,20 +160,20 @@ class DeadConnections:
     def note_silence(self, link: ObjectKey, time: float) -> None:
         """Record that connections to a peer's gateway were silent at *time*, and that new ones work."""
         gateway = str(link)
-        if gateway not in self._renewed or time > self._renewed[gateway][0] + _SAME_SILENCE:
+        if gateway not in self._reconnected or time > self._reconnected[gateway][0] + _SAME_SILENCE:
             self._wanted[gateway] = max(time, self._wanted.get(gateway, time))
             self._wake()
 
-    def to_store(self) -> Renewed:
+    def to_store(self) -> Reconnected:
         pools = (key for key in self._counts.to_store() if key in self._pools)
-        return Renewed(tuple(pools), tuple(self._exports.renewed_exports()))
+        return Reconnected(tuple(pools), tuple(self._exports.reconnected_exports()))
 
-    def follow_store(self, stored: Renewed) -> None:
+    def follow_store(self, stored: Reconnected) -> None:
         now, at_once = self._clock.monotonic(), not self._has_read_store
         self._has_read_store = True
         self._counts.follow_store(stored.pools, now, at_once=at_once)
         self._emit_parts(stored.pools if at_once else ())
-        self._exports.follow_renewed_exports(stored.exports)
+        self._exports.follow_reconnected_exports(stored.exports)
         self._wake()
 
     @property
@@ -187,40 +191,42 @@ class DeadConnections:
             del self._removed_at[key]
             self._pools.pop(key, None)
             self._counts.forget(key)
-        self._renewed = {key: last for key, last in self._renewed.items() if not last[1].is_full(now)}
+        self._reconnected = {key: last for key, last in self._reconnected.items() if not last[1].is_full(now)}
         for gateway, time in list(self._wanted.items()):
-            self._renew_within_limit(gateway, time, now)
+            self._reconnect_within_limit(gateway, time, now)
         self._emit_parts([*reset, *self._counts.due(now)])
 
     def _emit_parts(self, keys: Collection[_Key]) -> None:
         if keys:
-            self._emit([RenewedPartsChange(key, self._counts.parts(key)) for key in keys])
+            self._emit([ReconnectChange(key, self._counts.parts(key)) for key in keys])
 
-    def _renew_within_limit(self, gateway: str, time: float, now: float) -> None:
+    def _reconnect_within_limit(self, gateway: str, time: float, now: float) -> None:
         most = CONNECTION_RENEWALS.value
-        _, limit = self._renewed.get(gateway) or (time, TokenBucket(most / _LIMIT_SECONDS, most, now))
+        _, limit = self._reconnected.get(gateway) or (time, TokenBucket(most / _LIMIT_SECONDS, most, now))
         if limit.wait(now) > 0:
             hit(CONNECTION_RENEWALS)
             return
         del self._wanted[gateway]
         if gateway == OWN_GATEWAY:
-            names = self._renew_own_gateway("a replica of our gateway is no longer ready", is_urgent=False)
+            names = self._reconnect_own_gateway(
+                "a replica of our gateway is no longer ready", is_urgent=False
+            )
         else:
             names = len(pools := self._pools_of(gateway, opened_before=time))
             self._counts.begin(pools, now, is_urgent=False)
             self._report(gateway, "open connections fell silent", names)
         if names:
             limit.take(now)
-            self._renewed[gateway] = time, limit
+            self._reconnected[gateway] = time, limit
 
-    def _renew_own_gateway(self, cause: str, *, is_urgent: bool) -> int:
-        """Start the renewals for our gateway, and return for how many names."""
+    def _reconnect_own_gateway(self, cause: str, *, is_urgent: bool) -> int:
+        """Start the reconnects for our gateway, and return for how many names."""
         # Until the load balancer has noticed, new connections would reach the lost replica again.
         names = len(pools := self._pools_of(OWN_GATEWAY))
         self._counts.begin(pools, self._clock.monotonic() + DRAIN_NOTICE_SECONDS, is_urgent=is_urgent)
         if is_urgent or (self._unready and self._has_ready_replica()):
             self._unready.clear()
-            names += self._exports.renew_connections(DRAIN_NOTICE_SECONDS, is_urgent=is_urgent)
+            names += self._exports.replace_connections(DRAIN_NOTICE_SECONDS, is_urgent=is_urgent)
         self._report(OWN_GATEWAY, cause, names)
         return names
 

@@ -24,7 +24,7 @@ from peerd.limits import (
 from peerd.model import forms
 from peerd.model.address import AppProtocol, IPFamilies, Locality
 from peerd.model.federation import (
-    RENEWAL_PARTS,
+    RECONNECT_PARTS,
     Capacity,
     DataPlaneAddress,
     FederatedPort,
@@ -169,7 +169,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         suspect=summary.suspect,
         no_spreading=summary.no_spreading,
         pods_unready=summary.pods_unready,
-        renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
+        renewed_parts=min(message.renewed_parts, RECONNECT_PARTS),
         groups=decode_groups(message),
         port_sets=_decode_port_sets(message, summary.ports),
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
@@ -264,7 +264,7 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
             _capacity_field(message, is_routed=bool(known.protection.routed_hosts)), "capacity", share
         ),
         sidecars=_decode_capacity(message.sidecars, "sidecars", share),
-        renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
+        renewed_parts=min(message.renewed_parts, RECONNECT_PARTS),
         groups=decode_groups(message),
         port_sets=_decode_port_sets(message, known.ports),
     )

@@ -34,7 +34,7 @@ def wrong_shares(mesh, key, real):
     shown = {row.cluster: row.percent or 0 for row in mesh.east.world.served_names.get(key).clusters}
     status = mesh.east.federation[key]
     called = {*status.called, *([EAST.name] if status.here else [])}
-    told = {to.cluster: to.route.percent for to in status.unusual if to.route.part}
+    told = {to.cluster: to.call_share.percent for to in status.unusual if to.call_share.part}
     if differ(shown, real, 2) or differ(real | told, real, 2):
         yield f"{key}: the status has {shown} and {told}, but calls go to {real}"
     if not {cluster for cluster in real if real[cluster] > 2} <= called <= real.keys():

@@ -108,7 +108,7 @@ class Callers:
             raise RefusedError(target.problem)
         key, is_remote = (who, host, port, is_local), target.path == DOUBLE_HBONE
         if is_remote:
-            address, authority = min(ztunnel.entrances(client, target.workload)), target.authority
+            address, authority = min(ztunnel.gateway_addresses(client, target.workload)), target.authority
         else:  # on its own network, a ztunnel asks for an address
             address = ip_text(target.workload.addresses[0]), 15008
             authority = f"{ip_text(ztunnel.resolve(client, host)[0])}:{port}"

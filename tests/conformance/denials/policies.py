@@ -110,7 +110,7 @@ def key_set(*signers):
 
 
 def draw_policies(chance, names):
-    """Return pairs of a kind and a spec without targets. *names* replace the placeholders."""
+    """Return pairs of a kind and a spec without targets. *names* replace the variables."""
     action = chance.choice(("DENY",) * 6 + ("ALLOW",) * 4 + ("CUSTOM", "CUSTOM", "AUDIT"))
     spec = {"action": action, "rules": [_rule(chance, action) for _ in range(chance.choice((1, 1, 1, 2)))]}
     if action == "ALLOW" and chance.random() < 0.5:

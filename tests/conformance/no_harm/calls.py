@@ -150,8 +150,8 @@ class Network:
         for to in targets:
             assert not to.problem, to.problem
             if to.path == DOUBLE_HBONE:
-                entrances = self._ztunnel.entrances(_CLIENT, to.workload).items()
-                yield from ((ip, port, to.share * part) for (ip, port), part in entrances)
+                gateway_addresses = self._ztunnel.gateway_addresses(_CLIENT, to.workload).items()
+                yield from ((ip, port, to.share * part) for (ip, port), part in gateway_addresses)
             else:
                 yield ip_text(to.workload.addresses[0]), to.port, to.share
 

@@ -148,7 +148,7 @@ class Clusters:
         """Return the exceptions that a derivation has raised."""
         return [faults for cluster in self._started.values() if (faults := cluster.world.engine.faults)]
 
-    def entrances(self) -> set[tuple[str, str]]:
+    def gateway_addresses(self) -> set[tuple[str, str]]:
         """Return the ways to port 80 that the peers' gateways have for shop, and where they refuse it."""
         found = set()
         for name, cluster in self._clusters.items():

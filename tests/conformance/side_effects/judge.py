@@ -128,7 +128,7 @@ def faults_of(cases: list[Case], tally: Counter[str]) -> Iterator[Breach | str]:
     """Make each edit of one set-up in turn, and undo it. Yield what is wrong, and count in *tally*."""
     setup = cases[0].setup
     clusters = Clusters(setup)
-    old, entrances, state = loads_of(clusters), clusters.entrances(), clusters.state()
+    old, gateway_addresses, state = loads_of(clusters), clusters.gateway_addresses(), clusters.state()
     for case in cases:
         after = case.edited()
         try:
@@ -140,7 +140,7 @@ def faults_of(cases: list[Case], tally: Counter[str]) -> Iterator[Breach | str]:
         if breach := breach_of(case, after, (old, new), tally):
             yield breach
         is_unrelated = is_of_neighbours(case.edit) and LAWS_OF[case.edit]
-        if is_unrelated and (changed := entrances ^ clusters.entrances()):
+        if is_unrelated and (changed := gateway_addresses ^ clusters.gateway_addresses()):
             yield f"{case.edit.__name__} in {case.at} changes the gateways: {changed}"
     clusters.show(setup)
     if (now := loads_of(clusters)) != old:

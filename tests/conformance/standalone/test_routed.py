@@ -52,5 +52,5 @@ def test_the_status_names_the_clusters_that_ztunnels_call(seed):
 
 
 def test_the_judge_notices_a_status_that_ignores_what_ztunnels_prefer(monkeypatch):
-    monkeypatch.setattr("peerd.standalone.nearest_clusters.NearestClusters._routes", lambda *_: None)
+    monkeypatch.setattr("peerd.standalone.nearest_clusters.NearestClusters._call_shares", lambda *_: None)
     assert any("Routed names" in fault for fault in faults(RandomMesh(0)))

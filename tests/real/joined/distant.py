@@ -120,7 +120,7 @@ class Distant:
         return [conditions(link)["gloo.solo.io/PeerDataPlaneProgrammed"]["reason"] for link in links]
 
     def reactions(self, start, clusters=()):
-        """Return what the peerds of some or all clusters have logged about changes of health and renewals."""
+        """Return what the peerds of some or all clusters have logged about health and reconnects."""
         since = f"--since={int(time.monotonic() - start) + 1}s"
         return [
             f"{cluster}: {line}"

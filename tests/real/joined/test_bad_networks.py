@@ -22,7 +22,7 @@ from tests.support.rigs.documented import ROOT
 
 LASTING = int(os.environ.get("PEERD_TEST_FAULT_SECONDS") or 300)
 UNPLUG = os.environ.get("PEERD_TEST_UNPLUG")
-RENEWED_WITHIN, LEFT_WITHIN, BACK_WITHIN = 35, 45, 120
+RECONNECTED_WITHIN, LEFT_WITHIN, BACK_WITHIN = 35, 45, 120
 
 
 @pytest.fixture(scope="module")
@@ -34,10 +34,10 @@ def distant(team):
 def test_calls_work_again_after_a_firewall_forgets_its_connections(distant):
     distant.send(ways(EQUAL) | ways(ONLY_WEST), rate=16)
     with faults.forgetful_firewall(distant.team.west) as fault:
-        time.sleep(RENEWED_WITHIN + 25)
+        time.sleep(RECONNECTED_WITHIN + 25)
         failed = distant.failed_since(fault.began)
     assert failed, "the fault did not work"
-    assert not failed.between(fault.complete + RENEWED_WITHIN)
+    assert not failed.between(fault.complete + RECONNECTED_WITHIN)
 
 
 def test_the_manuals_pings_end_dead_connections_that_peerd_cannot_see(distant):
@@ -180,16 +180,16 @@ class TestANodeOfTheGateway:
             for node in nodes.values():
                 stack.enter_context(unplugged(node))
             marked = min(at_once(partial(turns, "False"), nodes))
-            time.sleep(RENEWED_WITHIN + 20)
+            time.sleep(RECONNECTED_WITHIN + 20)
             failed = distant.failed_since(began)
         print(f"\nKubernetes marked the replica after {marked - began:.0f} s")
         at_once(partial(turns, "True"), nodes)
         assert failed, "the fault did not work"
-        assert not failed.between(marked + RENEWED_WITHIN)
+        assert not failed.between(marked + RECONNECTED_WITHIN)
 
     def test_is_drained(self, distant, nodes):
         distant.send(ways(ONLY_WEST), rate=6)  # two cores must also start the next replica
-        time.sleep(15)  # until the last renewal has reached all proxies
+        time.sleep(15)  # until the last reconnect has reached all proxies
         assert all(replica_on(cluster, node) for cluster, node in nodes.items())
         began, flags = time.monotonic(), ("--ignore-daemonsets", "--delete-emptydir-data")
         at_once(lambda cluster: cluster.kubectl("drain", nodes[cluster], *flags), nodes)

@@ -7,7 +7,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from peerd.publish.service_holds import LASTING_SECONDS
+from peerd.publish.service_debounce import LASTING_SECONDS
 from tests.real import faults
 from tests.real.clusters import at_once
 from tests.real.joined import many as services

@@ -24,7 +24,7 @@ def test_only_the_unlinked_cluster_loses_calls(apart, tmp_path):
     team.operator.unpack(LAST, old)
     team.run(f"peerd join {ALL} --image {LAST_IMAGE} --set-istiod-flags --values small.yaml <<< y", old)
     team.run("peerd multicluster unlink --from west --to north --yes", old)
-    before = unlinked.entrances(team.clusters)
+    before = unlinked.gateway_addresses(team.clusters)
 
     def to(cluster, service, called):
         return {f"{cluster} to {called}": Stream(cluster, [shop.ordinary(service)], contexts(called))}
@@ -47,7 +47,7 @@ def test_only_the_unlinked_cluster_loses_calls(apart, tmp_path):
                 f"peerd join {ALL} --image {NEW_IMAGE} --yes"
             )
             at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), team.clusters)
-        after = unlinked.entrances(team.clusters)
+        after = unlinked.gateway_addresses(team.clusters)
         print(f"\nthe gateways' Services are the same: {after == before}")
         with linked.step("west gets a new CA, and its workloads get new certificates"):
             key = public_key_sha256(renew_ca(team, west).certificate)

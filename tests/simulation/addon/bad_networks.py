@@ -9,7 +9,7 @@ from tests.simulation.addon.oracle import exported_pods
 from tests.simulation.guarantees import DEAD_CONNECTIONS, LOSSY_PATHS, REST
 
 # All in seconds.
-_RENEWED_WITHIN = 35.0
+_RECONNECTED_WITHIN = 35.0
 _REPEATED_WITHIN = 70.0
 _LEFT_WITHIN, _CLEAN_FOR, _BACK_WITHIN = 45.0, 55.0, 120.0
 _DEADLY_SILENCE = 10.0  # after a shorter one, TCP soon sends its packets again
@@ -22,20 +22,20 @@ class BadNetworkChecks:
         self._world, self._here, self._check = world, istiod.cluster, world.validators.check
         self._began = world.loop.time()
         self._connections = EnvoyConnections(world, istiod)
-        self._usual = [route for route in world.validators.routes(self._here) if not route.is_detour]
+        self._usual = [route for route in world.validators.routes(self._here) if not route.is_synthetic]
         # By peer:
         self._losses, self._silences = {}, {}  # the first and the last time of the fault
         self._suspected = set()  # a replica of peerd had no answer, although calls may have worked
 
     @property
     def is_settled(self):
-        """Whether no connection is dead, and no renewal is under way."""
+        """Whether no connection is dead, and no reconnect is under way."""
         last = max(self._connections.opened_at.values(), default=-inf)
-        is_quiet = not self._connections.renewals or self._world.loop.time() > last + _REPEATED_WITHIN
+        is_quiet = not self._connections.reconnects or self._world.loop.time() > last + _REPEATED_WITHIN
         return is_quiet and not any(self._dead_connections())
 
     def causes(self):
-        """Count the reasons to renew connections, by peer. Heavy loss can silence pings again and again."""
+        """Count the reasons to replace connections, by peer. Heavy loss can silence pings again and again."""
         minutes = Counter({peer: 1 + int(last - first) // 60 for peer, (first, last) in self._losses.items()})
         return minutes + Counter(self._suspected) + Counter(peer for peer, _ in self._world.fabric.deaths)
 
@@ -71,15 +71,15 @@ class BadNetworkChecks:
     def _check_connections(self, now):
         for endpoint, since in self._dead_connections():
             problem = f"Envoys still have a dead connection to {endpoint} after {now - since:.0f} s"
-            self._check(DEAD_CONNECTIONS, now - since <= _RENEWED_WITHIN, problem)
-        # A renewal is undone if the replica with the Lease may have seen no cause for it. After a restart,
+            self._check(DEAD_CONNECTIONS, now - since <= _RECONNECTED_WITHIN, problem)
+        # A reconnect is undone if the replica with the Lease may have seen no cause for it. After a restart,
         # another replica may be a step behind.
         restarts = sum(replica.disturbed_at >= self._began for replica in self._world.replicas.values())
-        for endpoint, count in self._connections.renewals.items():
+        for endpoint, count in self._connections.reconnects.items():
             causes = self.causes()[endpoint.peer]
             is_seen_by_all = not restarts and endpoint.peer not in {*self._suspected, *self._losses}
             most = causes if is_seen_by_all or not causes else 2 * (causes + restarts)
-            self._check(REST, count <= most, f"{endpoint} was renewed {count} times for {causes} causes")
+            self._check(REST, count <= most, f"{endpoint} was replaced {count} times for {causes} causes")
 
     def _check_calls(self, now):
         for route in self._usual:

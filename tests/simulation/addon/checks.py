@@ -1,13 +1,14 @@
 """The guarantees of mode addon, checked every second on what each istiod has read.
 
-A *route* is a cluster, its peer, a Service's name, and whether it is the detour of the global name.
+A *route* is a cluster, its peer, a Service's name, and whether it is the synthetic waypoint of the global
+name.
 """
 
 from collections import Counter
 from math import inf
 from typing import NamedTuple
 
-from peerd.derive.names.generated_names import DETOUR_PREFIX
+from peerd.derive.names.generated_names import SYNTHETIC_PREFIX
 from peerd.model.federation import count_healthy
 from peerd.peering.core.session import PeerState
 from tests.simulation.addon.oracle import exported_pods, is_in_global_name, spans
@@ -31,7 +32,7 @@ class Route(NamedTuple):
     here: str
     peer: str
     name: str
-    is_detour: bool
+    is_synthetic: bool
 
 
 class IstiodChecks(Checks):
@@ -88,14 +89,14 @@ class IstiodChecks(Checks):
 
     def follow_users(self):
         self._allowed = {
-            Route(here, peer, name, is_detour)
+            Route(here, peer, name, is_synthetic)
             for here, peer in self._links()
             for name in NAMES
-            for is_detour in (False, True)
+            for is_synthetic in (False, True)
             if exported_pods(self.truth, peer, name)
             and (
                 is_in_global_name(self._world, here, peer, name)
-                if is_detour
+                if is_synthetic
                 else spans(self.truth, here, name)
             )
         }
@@ -125,9 +126,9 @@ class IstiodChecks(Checks):
 
     def _is_wanted(self, route):
         """A global name prefers our Pods and those on our network."""
-        here, peer, name, is_detour = route
+        here, peer, name, is_synthetic = route
         near = (other for other in (here, *self.truth.links[here]) if self._is_flat(here, other))
-        is_outdone = is_detour and any(exported_pods(self.truth, other, name) for other in near)
+        is_outdone = is_synthetic and any(exported_pods(self.truth, other, name) for other in near)
         return (here, peer) not in self.truth.drained and not is_outdone
 
     def _follow_paths(self, now):
@@ -187,9 +188,9 @@ class IstiodChecks(Checks):
 
     def _route(self, istiod, peer, service, pod):
         """Return the route of an endpoint, and check that its Pod belongs there."""
-        is_detour = service.startswith(DETOUR_PREFIX)
-        name = service.removeprefix(DETOUR_PREFIX).rpartition("-")[0] if is_detour else service
-        route = Route(istiod.cluster.name, peer, name, is_detour)
+        is_synthetic = service.startswith(SYNTHETIC_PREFIX)
+        name = service.removeprefix(SYNTHETIC_PREFIX).rpartition("-")[0] if is_synthetic else service
+        route = Route(istiod.cluster.name, peer, name, is_synthetic)
         account, address = pod["spec"]["serviceAccountName"], pod["status"].get("podIP", "")
         is_real = address.startswith("10.")
         is_theirs = not is_real or self.truth.pods.get((peer, address), "").startswith(f"{name}-")
@@ -203,8 +204,8 @@ class IstiodChecks(Checks):
         return {f"{route.name}-{route.peer}"}
 
     def _may_exist(self, route):
-        here, peer, name, is_detour = route
-        return (peer, name) in self._exported and (is_detour or (here, name) in self._spanning)
+        here, peer, name, is_synthetic = route
+        return (peer, name) in self._exported and (is_synthetic or (here, name) in self._spanning)
 
     def _check_path(self, istiod, route, now):
         here, peer, name, _ = route
@@ -241,7 +242,7 @@ class IstiodChecks(Checks):
         return bool(watch.at) and watch.since >= self.replicas[watch.at].started
 
     def _has_other_path(self, istiod, route):
-        if not route.is_detour and exported_pods(self.truth, route.here, route.name):
+        if not route.is_synthetic and exported_pods(self.truth, route.here, route.name):
             return True
         others = (other for other in self._held[istiod] if other[2:] == route[2:] and other in self._wanted)
         serving = [self.replicas[watch.at] for watch in _watches(istiod, route.peer) if watch.at]
@@ -284,4 +285,4 @@ def _probes(replica):
 
 
 def _text(route):
-    return f"{route.name}{'.mesh' if route.is_detour else ''} of {route.peer}"
+    return f"{route.name}{'.mesh' if route.is_synthetic else ''} of {route.peer}"

@@ -26,7 +26,7 @@ class EnvoyConnections:
         self._world, self._istiod = world, istiod
         self._localities = self._read()
         self.opened_at = dict.fromkeys(self._localities, float("-inf"))
-        self.renewals = Counter()  # by endpoint
+        self.reconnects = Counter()  # by endpoint
 
     async def follow(self):
         if self._read() == self._localities:
@@ -36,10 +36,10 @@ class EnvoyConnections:
         opened = [to for to, locality in self._localities.items() if before.get(to) != locality]
         now = self._world.loop.time()
         self.opened_at = {to: now if to in opened else self.opened_at[to] for to in self._localities}
-        if renewed := [to for to in opened if to in before]:
-            self.renewals.update(renewed)
-            names = Counter(f"{to.name} of {to.peer}" for to in renewed)
-            self._world.history.note(self._istiod.name, f"renews {dict(names)}")
+        if reconnected := [to for to in opened if to in before]:
+            self.reconnects.update(reconnected)
+            names = Counter(f"{to.name} of {to.peer}" for to in reconnected)
+            self._world.history.note(self._istiod.name, f"replaces {dict(names)}")
 
     def _read(self):
         """Return the locality of each endpoint. Envoy keeps the first of two equal addresses."""

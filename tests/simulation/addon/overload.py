@@ -27,7 +27,7 @@ def _loads(world, cluster):
     """Return each peer's calls, if each ordinary name gets one, and all Pods that istiod has share it."""
     names, loads = {}, Counter()
     for route in world.validators.routes(cluster):
-        if not route.is_detour and (pods := exported_pods(world.truth, route.peer, route.name)):
+        if not route.is_synthetic and (pods := exported_pods(world.truth, route.peer, route.name)):
             names.setdefault(route.name, Counter())[route.peer] = pods
     for name, peers in names.items():
         total = peers.total() + exported_pods(world.truth, cluster.name, name)

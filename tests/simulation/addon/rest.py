@@ -16,7 +16,7 @@ OTHER_WRITES = 30
 _LATE_WRITES = 4  # the messages of links, the snapshot and waking an istiod come up to a minute later
 _CALM = 12.0  # seconds; the status of a new Service may change for 10 s
 _AGREED_WITHIN = 20.0
-_RENEWAL_WRITES = 8  # to each WorkloadEntry of a global name: four steps there, and four back
+_RECONNECT_WRITES = 8  # to each WorkloadEntry of a global name: four steps there, and four back
 
 
 class Bound(NamedTuple):
@@ -70,13 +70,13 @@ async def check_rest(chaos, fault, begin):
     await _until(world, bound.stable_after, lambda: _shown(world) == before and not _has_notes(world))
     await _until(world, 120, lambda: all(judge.is_settled for judge in judges))
     await world.pass_time(5.0)
-    renewals = max(count for judge in judges for count in (0, *judge.causes().values()))
-    _judge(world, marks, bound, OTHER_WRITES * bound.peers, fault, renewals=renewals)
+    reconnects = max(count for judge in judges for count in (0, *judge.causes().values()))
+    _judge(world, marks, bound, OTHER_WRITES * bound.peers, fault, reconnects=reconnects)
     marks = _mark(world)
     await world.pass_time(_CALM)
     _judge(world, marks, _NOTHING, _LATE_WRITES, f"the calm after {fault}")
     world.validators.check(REST, _shown(world) == before, f"{fault} has left {_shown(world) ^ before}")
-    world.validators.check(REST, all(judge.is_settled for judge in judges), f"renewals go on after {fault}")
+    world.validators.check(REST, all(judge.is_settled for judge in judges), f"reconnects go on after {fault}")
     await cancel_all(*judging)
 
 
@@ -92,7 +92,7 @@ def _mark(world):
     return {cluster: len(cluster.api.requests) for cluster in world.addons}
 
 
-def _judge(world, marks, bound, other_writes, what, *, renewals=0):
+def _judge(world, marks, bound, other_writes, what, *, reconnects=0):
     check = world.validators.check
     for (istiod, route), count in world.validators.moves.items():
         check(REST, count <= bound.moves, f"{what} moved {route} {count} times in {istiod}")
@@ -100,7 +100,7 @@ def _judge(world, marks, bound, other_writes, what, *, renewals=0):
         others = Counter()
         for (plural, name), count in writes(cluster, start).items():
             if plural in {"services", "serviceentries", "workloadentries"}:
-                most = bound.writes + (_RENEWAL_WRITES * renewals if plural == "workloadentries" else 0)
+                most = bound.writes + (_RECONNECT_WRITES * reconnects if plural == "workloadentries" else 0)
                 check(REST, count <= most, f"{what} wrote {plural}/{name} {count} times")
             else:
                 others[plural] += count

@@ -25,7 +25,7 @@ class Work(NamedTuple):
     runs: int  # of the derivation's functions, in the busiest replica, unless that is replaced
     events: int  # that istiod has read from the mirrors
     busiest_events: int  # in a second
-    renewals: int  # of connections of Envoys
+    reconnects: int  # of connections of Envoys
     writes: int
     probes: Counter  # connections and tunnels, by peer
     late_until: float  # seconds from the start until a gateway last needed over a second
@@ -74,17 +74,17 @@ class BusyNode:
         finally:
             await cancel_all(following)
             mesh.fabric.queued.clear()
-        runs, events, renewals = (max(0, new - old) for old, new in zip(first, self._counts(), strict=True))
+        runs, events, reconnects = (max(0, new - old) for old, new in zip(first, self._counts(), strict=True))
         totals = [first[1], *(total for _, total, _ in marks)]
         busiest = max(new - old for old, new in zip(totals, totals[round(1 / _STEP) :], strict=False))
         late_until = max((time - began for time, _, delay in marks if delay > 1), default=0)
         return Work(
-            runs, events, busiest, renewals, mesh.writes().total(), mesh.fabric.probes - probes, late_until
+            runs, events, busiest, reconnects, mesh.writes().total(), mesh.fabric.probes - probes, late_until
         )
 
     def _counts(self):
         runs = max(to.peerd.world.transformations for to in self._mesh.east.replicas if to.running)
-        return runs, self._mesh.fabric.events.total(), self._envoys.renewals.total()
+        return runs, self._mesh.fabric.events.total(), self._envoys.reconnects.total()
 
     async def _follow(self, marks):
         queued, before = self._mesh.fabric.queued, self._counts()

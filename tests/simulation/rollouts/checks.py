@@ -89,7 +89,7 @@ class RolloutChecks(IstiodChecks):
             route
             for route in self._allowed
             if self.truth.touched_since(route.here, route.name, self.quiet_at)
-            if self._world.apps[route.name].weights or route.is_detour
+            if self._world.apps[route.name].weights or route.is_synthetic
         }
 
     def _accounts(self, route):
@@ -97,7 +97,7 @@ class RolloutChecks(IstiodChecks):
         return super()._accounts(route) | of_waypoint
 
     def _is_wanted(self, route):
-        is_shared_name = route.is_detour != spans(self.truth, route.here, route.name)
+        is_shared_name = route.is_synthetic != spans(self.truth, route.here, route.name)
         return route.peer in wanted_shares(self._world, route.name) and (
             is_shared_name or super()._is_wanted(route)
         )

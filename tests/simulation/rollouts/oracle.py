@@ -64,7 +64,7 @@ def _wanted_by(world, name, caller, calls):
     wanted, app, slack = wanted_shares(world, name), world.apps[name], 0.0
     if caller == "ztunnels" and not _is_ordinary(world, name):
         direct = {at for at in wanted if at != "east" and _is_direct(world, at, name)}
-        if direct and wanted.keys() - direct - {"east"}:  # a detour leads only to gateways
+        if direct and wanted.keys() - direct - {"east"}:  # a synthetic waypoint leads only to gateways
             kept = wanted.keys() - direct if _ready(world, "east", name) else direct
             wanted = _shares({at: wanted[at] for at in sorted(kept)})
     if world.east.refusal and _reports(world, name, "WeightsAreRounded"):
@@ -164,7 +164,7 @@ class _Proxies:
             to = target.workload
             address = ip_text(to.addresses[0]) if to.addresses else ""
             if not address and not target.problem:
-                ((address, _),) = self._ztunnel.entrances(client, to)
+                ((address, _),) = self._ztunnel.gateway_addresses(client, to)
             identity = f"spiffe://cluster.local/ns/shop/sa/{name}-{world.fabric.cluster_at(address)}"
             if to.uid == "east//Pod/shop/wp-1":
                 pods = ["our waypoint"]

@@ -45,7 +45,7 @@ def endpoints(gateway=WEST, name="reviews", weight=2):
 
 
 def key_of(generated):
-    kind = type(generated).__name__.removeprefix("Generated").removeprefix("Detour")
+    kind = type(generated).__name__.removeprefix("Generated").replace("SyntheticWaypoint", "Gateway")
     return f"{kind}/{generated.namespace}/{generated.name}"
 
 

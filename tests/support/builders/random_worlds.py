@@ -42,10 +42,10 @@ _HOSTS = [
     ),
     "n1.alias.example",
     *(
-        f"{narrow}.{name}.{space}.mesh.internal"
+        f"{per_pod}.{name}.{space}.mesh.internal"
         for space in SPACES
         for name in NAMES
-        for narrow in ("east", "west", "n1.east", "n1.west")
+        for per_pod in ("east", "west", "n1.east", "n1.west")
     ),
 ]
 _ALLOCATED = [
@@ -152,5 +152,5 @@ worlds = st.one_of(st.lists(_puts, max_size=3), st.lists(_puts, min_size=15, max
 # Objects and peers.
 populated = st.builds(lambda ground, rest: [*ground, *rest], _grounds, st.lists(_events, max_size=30))
 # The setting `mode` says which objects peerd writes into its own cluster. It changes what is derived.
-# The default cluster id is no DNS label, and so gets no narrow names.
+# The default cluster id is no DNS label, and so gets no per-Pod names.
 settings_of_worlds = one_of(*(Settings(cluster_id="east", mode=mode) for mode in RunMode))

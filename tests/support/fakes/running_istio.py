@@ -31,7 +31,7 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import with_defaults
 from peerd.operate.install.running_istio import read_ca
-from peerd.operate.overview import Certificate, Certificates, Entrance, GatewayPart
+from peerd.operate.overview import Certificate, Certificates, GatewayPart, ShownAddress
 from peerd.operate.trees import annotation, label
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import cards
@@ -359,7 +359,9 @@ class Meshes:
             ca_address="istiod:15012",
             certificates=Certificates((Certificate(cluster.issuer),), tuple(roots), text, root=own),
             gateway=GatewayPart(
-                cluster.namespace, "istio-eastwest", (Entrance("IPAddress", cluster.address, 15008, 15012),)
+                cluster.namespace,
+                "istio-eastwest",
+                (ShownAddress("IPAddress", cluster.address, 15008, 15012),),
             ),
         )
 

@@ -5,10 +5,10 @@ from pathlib import Path
 import msgspec
 
 from peerd.model.address import Workload
-from peerd.model.generated import DetourGateway, GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.generated import GeneratedWorkloadEntry, IstiodFlags, SyntheticWaypoint
 from peerd.model.kube.istio import AllocatedAddress, ServiceEntry, ServiceEntryStatus
 from peerd.model.kube.kinds import KINDS_BY_NAME
-from peerd.publish.generated_manifests import detour_status, manifest
+from peerd.publish.generated_manifests import manifest, synthetic_waypoint_status
 from tests.support.oracles.istiod_model import istiod
 from tests.support.rigs.clusters import Cluster
 
@@ -20,7 +20,8 @@ UNSAFE = IstiodFlags(False, "AMBIENT_ENABLE_MULTI_NETWORK is not set", "Deployme
 def manifests(generated):
     """Return the manifests of generated objects, by `<Kind>/<namespace>/<name>`."""
     return {
-        key: manifest(obj) | ({"status": detour_status(obj)} if isinstance(obj, DetourGateway) else {})
+        key: manifest(obj)
+        | ({"status": synthetic_waypoint_status(obj)} if isinstance(obj, SyntheticWaypoint) else {})
         for key, obj in sorted(generated.items())
     }
 

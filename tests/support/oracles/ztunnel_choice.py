@@ -281,11 +281,11 @@ class Ztunnel:
             if target.path != DOUBLE_HBONE:
                 shares[_host(target.workload)] += target.share
                 continue
-            for (host, _), part in self.entrances(client, target.workload).items():
+            for (host, _), part in self.gateway_addresses(client, target.workload).items():
                 shares[host] += target.share * part
         return shares
 
-    def entrances(self, client, workload):
+    def gateway_addresses(self, client, workload):
         """Return the share of each host and port at which the outer tunnel to a remote workload may end."""
         gateway, port = (
             self.gateway(client, workload.network_gateway),

@@ -30,7 +30,7 @@ class AddonScenario(Scenario):
         cluster.apply([node("caller", region, zone) if region else gone("Node", "", "caller")])
         codes = {problem.code for problem in cluster.diagnostics.values()}
         return self._answer_in(name, question), codes | {
-            to.route.reason.value for to in cluster.routes.values()
+            to.call_share.reason.value for to in cluster.call_shares.values()
         }
 
     def _answer_in(self, name, question):

@@ -166,7 +166,7 @@ class GatewayCluster(Cluster):
             f"{host} is answered by {target.workload.uid}, not behind a gateway"
         )
         ztunnel, client = self._model()
-        where = random.choice(list(ztunnel.entrances(client, target.workload)))
+        where = random.choice(list(ztunnel.gateway_addresses(client, target.workload)))
         caller = None if node is None else self.callers.get((*where, node))
         if caller is None or caller.leaving:
             caller = Caller(where, self.front, target.outer[0], f"{self.name}-net")

@@ -40,8 +40,8 @@ class OnCall:
         east = self.mesh.east
         self.names.statuses = self.rig.statuses.calls.statuses
         self.rig.statuses.update_names(east.federation.items())
-        routes = (((key, to.peer), to) for key, name in east.federation.items() for to in name.unusual)
-        first = Commit(1, routes=tuple(routes), federation=tuple(east.federation.items()))
+        call_shares = (((key, to.peer), to) for key, name in east.federation.items() for to in name.unusual)
+        first = Commit(1, call_shares=tuple(call_shares), federation=tuple(east.federation.items()))
         self.history.committed(first, is_starting=True)
         await self.rig.start(15)
         return self

@@ -91,4 +91,4 @@ def gateway(cluster):
 
 
 def routes(cluster, name=NAME):
-    return {to.cluster: to.route for (key, _), to in cluster.routes.items() if key == name}
+    return {to.cluster: to.call_share for (key, _), to in cluster.call_shares.items() if key == name}

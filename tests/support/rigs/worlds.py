@@ -103,7 +103,7 @@ PARTS = (
     "gateway_clusters", "gateway_endpoints", "mirrors", "mirrored",
     "envoy_pools",
     "mirror_uses", "gateway_pods", "probed_links", "probed_services", "probed_endpoints",
-    "routes", "obstacles", "chosen_flat_exports", "importers",
+    "call_shares", "obstacles", "chosen_flat_exports", "importers",
     "hop_listeners", "hop_services", "hop_targets", "hop_routes",
     "subset_groups", "subset_routes", "subset_refusals", "hop_replicas", "hop_callers", "hop_relay",
 )  # fmt: skip

@@ -4,7 +4,7 @@ import pytest
 
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.changes import IstiodChange, MirrorSyncChange
-from peerd.model.generated import DetourGateway
+from peerd.model.generated import SyntheticWaypoint
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.through_istiod import UNSAFE
 from tests.support.rigs.addon import (
@@ -49,8 +49,8 @@ TWO_EACH = {"west": 2, "north": 2}
 everywhere = pytest.mark.parametrize("flat", [False, True], ids=["gateways", "flat"])
 
 
-def detours(mesh):
-    return [each for each in mesh.east.generated.values() if isinstance(each, DetourGateway)]
+def synthetic_waypoints(mesh):
+    return [each for each in mesh.east.generated.values() if isinstance(each, SyntheticWaypoint)]
 
 
 @everywhere
@@ -89,8 +89,8 @@ def test_without_a_local_service_the_gateway_is_asked_for_the_called_name(host):
     assert [each.authority for each in mesh.targets(host)] == [f"{host}:80"] * 2
 
 
-def test_a_service_with_pods_and_only_istios_label_gets_no_detour():
-    assert detours(mesh_of(ours(), *pods("east"))) == []
+def test_a_service_with_pods_and_only_istios_label_gets_no_synthetic_waypoint():
+    assert synthetic_waypoints(mesh_of(ours(), *pods("east"))) == []
 
 
 @pytest.mark.parametrize("host", [ORDINARY, HOST])
@@ -241,13 +241,13 @@ def test_annotations_steer_both_names(steering, own, expected, flat):
     assert own or mesh.percent(HOST) == expected
 
 
-def test_a_detour_has_the_labels_that_the_meshs_own_rule_asks_for():
+def test_a_synthetic_waypoint_has_the_labels_that_the_meshs_rule_asks_for():
     rule = (
         "{scope: GLOBAL, servicesSelector: {matchExpressions: [{key: reach, operator: In, values: [far]}]}}"
     )
     mesh = mesh_of(config_map(f"serviceScopeConfigs: [{rule}]"))
-    (detour,) = detours(mesh)
-    assert ("reach", "far") in mesh.east.mirrored["west", "services", "shop", detour.name].labels
+    (synthetic,) = synthetic_waypoints(mesh)
+    assert ("reach", "far") in mesh.east.mirrored["west", "services", "shop", synthetic.name].labels
 
 
 def case(code, *objects, place=SERVICE):
@@ -295,9 +295,9 @@ def test_istios_own_gateway_gets_no_global_service_that_nobody_asked_for():
     """It would end its open connections. A tenant's Gateway of that class does not count."""
     spec = {"gatewayClassName": "istio-east-west", "listeners": []}
     mesh = mesh_of(ours(), put("Gateway", kube_object("Gateway", "istios", "shop", spec=spec)))
-    assert detours(mesh)
+    assert synthetic_waypoints(mesh)
     mesh.east.apply([put("Gateway", kube_object("Gateway", "istios", "istio-system", spec=spec))])
-    assert (detours(mesh), mesh.percent()) == ([], PEERS)
+    assert (synthetic_waypoints(mesh), mesh.percent()) == ([], PEERS)
     assert mesh.east.codes("Namespace/shop") == ["IstiosGatewayRuns"]
     mesh.east.apply([ours(GLOBAL)])
     assert mesh.percent(HOST) == PEERS

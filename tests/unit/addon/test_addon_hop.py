@@ -52,7 +52,7 @@ def test_shares_and_status_are_as_without_the_hop(host, steering, own_pods):
         if part := shares.pop("hop", 0) / sum(weights.values()):
             shares |= {order.split()[0]: part * weight for order, weight in weights.items()}
         assert shares == pytest.approx(plain.percent(host), abs=1)
-        assert (mesh.conditions(), mesh.east.routes) == (plain.conditions(), plain.east.routes)
+        assert (mesh.conditions(), mesh.east.call_shares) == (plain.conditions(), plain.east.call_shares)
 
 
 def test_our_waypoint_reaches_the_sidecars_behind_a_peers_bridge_as_without_the_hop():

@@ -347,8 +347,10 @@ def test_a_peer_gets_calls_only_once_istiod_has_taken_its_mirror():
     world.apply([MirrorSyncChange({"west": True})])
     world.work()
     commit = world.commit()
-    assert dict(commit.routes)[f"shop/{ORDINARY}", "istio-system/north"].route.effect is Effect.MOVED
-    assert dict(commit.routes)[f"shop/{ORDINARY}", "istio-system/west"].route.part == 1
+    assert (
+        dict(commit.call_shares)[f"shop/{ORDINARY}", "istio-system/north"].call_share.effect is Effect.MOVED
+    )
+    assert dict(commit.call_shares)[f"shop/{ORDINARY}", "istio-system/west"].call_share.part == 1
     assert {name.called for _, name in commit.federation} == {("west",)}
 
 

@@ -106,7 +106,7 @@ def test_a_route_may_name_a_service_import():
     assert entries(mesh) == ["north", "west"]
 
 
-def test_an_unused_detour_is_in_few_mirrors_but_always_leads_somewhere():
+def test_an_unused_synthetic_waypoint_is_in_few_mirrors_but_always_leads_somewhere():
     mesh = mesh_of(ours(GLOBAL), *pods("east"), objects=reviews)
     for number, name in enumerate(("a", "b")):
         mesh.peers[name] = Cluster(name, [system(name), *reviews(name)])

@@ -265,7 +265,7 @@ def test_a_retry_gives_the_old_pods_no_weight_while_a_quota_refuses_the_new_ones
     assert {spec["address"] for spec in specs if spec.get("weight")} == {"10.9.0.3"}
 
 
-def test_a_detour_keeps_its_weights_while_entries_are_refused():
+def test_a_synthetic_waypoint_keeps_its_weights_while_entries_are_refused():
     mesh = weighted(routed(HOST), labels=GLOBAL)
     mesh.east.apply([RefusedWeightsChange("shop/reviews", "no")])
     assert (entries(mesh), mesh.percent(HOST)["west"]) == ({}, 5)

@@ -137,7 +137,7 @@ def test_a_gateway_on_a_node_port_is_called_there(host):
     mesh = only_west(ours(), west=[ours(), *pods("west")])
     mesh.link("west", ADDRESSES["west"], data=30008)
     (target,), ztunnel = mesh.targets(host), Ztunnel(for_ztunnels(mesh.east).values())
-    assert ztunnel.entrances(Client("east"), target.workload) == {(ADDRESSES["west"], 30008): 1}
+    assert ztunnel.gateway_addresses(Client("east"), target.workload) == {(ADDRESSES["west"], 30008): 1}
     assert for_envoys(mesh.east, host) == {f"{ADDRESSES['west']}:30008": 2}
 
 

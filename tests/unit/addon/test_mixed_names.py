@@ -112,7 +112,7 @@ def test_outlier_detection_gives_envoys_standbys_and_leaves_ztunnels_alone():
     assert (is_direct(mesh), mesh.of_envoys(HOST).keys()) == (True, {"west", "north"})
 
 
-def test_ztunnels_accept_our_pods_on_the_detour_before_it_leads_there():
+def test_ztunnels_accept_our_pods_on_the_synthetic_waypoint_before_it_leads_there():
     mesh = mixed({})
     mesh.east.apply(pods("east", 1, account="only-here"))
     assert "only-here" in accounts(mesh, IDENTITIES)

@@ -355,7 +355,7 @@ def test_the_hop_leads_no_ztunnel_past_our_policies():
     assert address.endswith(":15008"), "an ingress gateway reaches that waypoint directly"
 
 
-def test_the_hop_leads_to_a_stand_in_that_has_only_our_pods():
+def test_the_hop_leads_to_a_failover_waypoint_that_has_only_our_pods():
     east, west = with_hop([SHARED_WAYPOINT, DEAD_WAYPOINT], [SHARED_WAYPOINT, UNREADY])
     assert (choices(east, ORDINARY), calls_peer(west)) == ({"west west": 1}, True)
 

@@ -34,8 +34,8 @@ def nodes(mesh):
     ztunnel, client = Ztunnel(for_ztunnels(mesh.east).values()), Client("east", cluster="east")
     (target,) = (to for to in ztunnel.request(client, ORDINARY, 80) if "west" in to.workload.network)
     assert target.outer == ("spiffe://cluster.local/ns/istio-system/sa/eastwest",)
-    assert {port for _, port in ztunnel.entrances(client, target.workload)} == {31008}
-    return {host for host, _ in ztunnel.entrances(client, target.workload)}
+    assert {port for _, port in ztunnel.gateway_addresses(client, target.workload)} == {31008}
+    return {host for host, _ in ztunnel.gateway_addresses(client, target.workload)}
 
 
 def test_calls_leave_a_node_that_fails_its_probes():

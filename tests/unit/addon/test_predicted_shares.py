@@ -34,8 +34,8 @@ def rule(namespace="shop", name="rule", **spec):
 
 
 def reason(mesh, host=ORDINARY, peer="west"):
-    found = mesh.east.routes.get((f"shop/{host}", f"istio-system/{peer}"))
-    return found.route.reason if found else Reason.SERVING
+    found = mesh.east.call_shares.get((f"shop/{host}", f"istio-system/{peer}"))
+    return found.call_share.reason if found else Reason.SERVING
 
 
 @pytest.mark.parametrize(("ends_at_network", "met"), [(False, (False, True)), (True, (False, False))])
@@ -64,7 +64,7 @@ def test_behind_our_waypoint_all_callers_have_the_waypoints_shares():
     assert names.weights(f"shop/{ORDINARY}", far) == names.weights(f"shop/{ORDINARY}", None)
 
 
-def test_a_detour_leads_ztunnels_to_no_peer_on_our_network():
+def test_a_synthetic_waypoint_leads_ztunnels_to_no_peer_on_our_network():
     mesh = mesh_of(ours(GLOBAL, annotations=ANY), *pods("east", 1), *put_all(*running_gateway()))
     mesh.east.apply([remote_gateway("west", "east", ADDRESSES["west"])])
     change(mesh, "west", system("east"))

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from peerd.addon.mirrors.spread_budget import cap_for
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
-from peerd.model.changes import ObjectChange, PortOverrideChange, RenewedPartsChange
+from peerd.model.changes import ObjectChange, PortOverrideChange, ReconnectChange
 from peerd.model.kube.ingress import Ingress
 from peerd.model.mirror import MirrorGateway, MirrorPod, PortOverride
 from peerd.model.mode import RunMode
@@ -175,7 +175,7 @@ def test_a_failover_replaces_no_endpoint(spec):
 
 @both_names
 @pytest.mark.parametrize("count", [1, 6, 20])
-def test_a_renewal_replaces_all_endpoints_in_parts_and_overloads_none(host, count):
+def test_a_reconnect_replaces_all_endpoints_in_parts_and_overloads_none(host, count):
     mesh, seen = behind_ingress(host=host), []
     change(mesh, "west", *pods("west", 6, ready=False), *pods("west", count, node="n"))
     scale(mesh, "north", 0)
@@ -194,31 +194,31 @@ def pools_to_west(mesh):
 
 @both_names
 @pytest.mark.parametrize(
-    "kind", ["spread", "spreading is off", "a rule selects one zone", "west has renewed"]
+    "kind", ["spread", "spreading is off", "a rule selects one zone", "west has reconnected"]
 )
-def test_our_own_renewal_replaces_all_connections_to_one_peer_and_keeps_the_shares(host, kind):
+def test_our_own_reconnect_replaces_all_connections_to_one_peer_and_keeps_the_shares(host, kind):
     mesh = behind_ingress(host=host)
     if kind == "spreading is off":
         mesh.east.apply([ours(annotations=notes(spread_requests="false"))])
-    elif kind == "west has renewed":
+    elif kind == "west has reconnected":
         announce(mesh, renewed_parts=4)
     elif kind != "spread":
         change(mesh, "west", node("b", "west", "west-b"), *pods("west", 2, node="b"))
         zones = {"distribute": [{"from": "east/*", "to": {"west/west-b/*": 50, "north/*": 50}}]}
         mesh.east.apply([rule(host, trafficPolicy={"loadBalancer": {"localityLbSetting": zones}})])
     west, north, shares = connections(mesh, host), locality(mesh, host, "north"), mesh.of_envoys(host)
-    mesh.east.apply([RenewedPartsChange(key, 4) for key in pools_to_west(mesh)])
+    mesh.east.apply([ReconnectChange(key, 4) for key in pools_to_west(mesh)])
     assert not west & connections(mesh, host)
     assert (locality(mesh, host, "north"), mesh.of_envoys(host)) == (north, shares)
 
 
 @both_names
 @pytest.mark.parametrize("theirs", [(4, 3, 2, 1, 0), (0, 0, 4, 4, 4), (0, 1, 2, 3, 4)])
-def test_our_renewal_and_the_peers_never_cancel_out(host, theirs):
+def test_our_reconnect_and_the_peers_never_cancel_out(host, theirs):
     mesh, seen = behind_ingress(host=host), []
     for own, parts in enumerate(theirs):
         announce(mesh, renewed_parts=parts)
-        mesh.east.apply([RenewedPartsChange(key, own) for key in pools_to_west(mesh)])
+        mesh.east.apply([ReconnectChange(key, own) for key in pools_to_west(mesh)])
         seen.append(connections(mesh, host))
     assert not seen[0] & seen[-1]
 

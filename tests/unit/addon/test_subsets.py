@@ -227,11 +227,11 @@ def test_over_the_limits_the_groups_of_subsets_come_first():
     assert "TooManyPodGroups" in mesh.peers["west"].codes(SERVICE)
 
 
-@pytest.mark.parametrize(("labels", "renews"), [({"version": "v2"}, True), ({"team": "a"}, False)])
-def test_peers_renew_their_connections_when_a_pod_changes_its_group(labels, renews):
+@pytest.mark.parametrize(("labels", "reconnects"), [({"version": "v2"}, True), ({"team": "a"}, False)])
+def test_peers_replace_their_connections_when_a_pod_changes_its_group(labels, reconnects):
     west = Versions("", "v1 v1").peers["west"].world
     west.apply(put_all(pod("west", "v1", 0, labels)))
-    assert bool(finish(west).renewals) == renews
+    assert bool(finish(west).reconnects) == reconnects
 
 
 def behind_waypoints(*of_east, of_west=()):

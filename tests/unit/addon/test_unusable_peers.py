@@ -149,7 +149,7 @@ def test_a_backend_is_cut_off_while_istiod_does_not_read_its_only_peer():
 
 def test_a_mirror_that_only_some_istiods_read_is_reported():
     mesh = mesh_of(ours(), MirrorSyncChange({"west": False, "north": True}))
-    assert mesh.east.routes[f"shop/{ORDINARY}", "istio-system/west"].route.reason == "partly-taken"
+    assert mesh.east.call_shares[f"shop/{ORDINARY}", "istio-system/west"].call_share.reason == "partly-taken"
 
 
 def test_calls_fail_if_istiod_reads_only_the_mirror_of_a_standby():

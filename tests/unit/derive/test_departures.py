@@ -1,4 +1,4 @@
-"""Peers renew their connections only if these lead to a Pod that has left, and that does not end them."""
+"""Peers replace their connections only if these lead to a Pod that has left, and that does not end them."""
 
 import pytest
 from msgspec.structs import replace
@@ -50,13 +50,13 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize(("change", "renewals"), CASES.values(), ids=list(CASES))
-def test_which_changes_renew_connections(change, renewals):
+@pytest.mark.parametrize(("change", "reconnects"), CASES.values(), ids=list(CASES))
+def test_which_changes_replace_connections(change, reconnects):
     database = service("database", BY_RULE, ports=[HTTP | {"name": "tcp"}], selector={"app": "reviews"})
     objects = [ours(), database, edited(), pod("green", "green", "10.0.0.2"), waypoint()]
     west = Cluster("west", [system("west"), GATEWAY, *objects], mode=RunMode.ADDON)
     west.world.apply([change])
-    assert list(finish(west.world).renewals) == renewals
+    assert list(finish(west.world).reconnects) == reconnects
 
 
 def stopping(*hooks, name="blue", address="10.0.0.1", app="reviews"):
@@ -89,21 +89,21 @@ def test_callers_must_leave_a_terminating_pod_before_its_hook_ends(hooks, second
     west = Cluster("west", [system("west"), GATEWAY, ours(), edited()], mode=RunMode.ADDON)
     west.world.apply([stopping(*hooks)])
     commit = finish(west.world)
-    assert (dict(commit.stopping).get("shop/reviews"), commit.renewals) == (seconds, ())
+    assert (dict(commit.stopping).get("shop/reviews"), commit.reconnects) == (seconds, ())
     west.world.apply([gone("Pod", "shop", "blue")])
     commit = finish(west.world)
-    assert (commit.stopping, commit.renewals) == ((), ())
+    assert (commit.stopping, commit.reconnects) == ((), ())
 
 
-@pytest.mark.parametrize(("mode", "renews"), [(RunMode.ADDON, True), (RunMode.STANDALONE, False)])
-def test_mode_standalone_asks_for_reconnects_only_while_a_peer_has_envoys(mode, renews):
+@pytest.mark.parametrize(("mode", "reconnects"), [(RunMode.ADDON, True), (RunMode.STANDALONE, False)])
+def test_mode_standalone_asks_for_reconnects_only_while_a_peer_has_envoys(mode, reconnects):
     east = Cluster("east", [system("east"), GATEWAY], mode=mode)
     shared = service("reviews", kube_objects.GLOBAL, ports=[HTTP])
     objects = [system("west"), GATEWAY, remote_gateway("east", "east", "192.0.2.1"), shared, edited()]
     west = Cluster("west", objects, mode=RunMode.STANDALONE)
     west.pull("east", east)
     west.world.apply([stopping({"sleep": {"seconds": 30}})])
-    assert bool(finish(west.world).stopping) == renews
+    assert bool(finish(west.world).stopping) == reconnects
 
 
 def failing_its_probe(change):
@@ -134,7 +134,7 @@ def replica(**options):
 
 
 @pytest.mark.parametrize(
-    ("change", "renewals", "is_busy"),
+    ("change", "reconnects", "is_busy"),
     [
         (failing_its_probe(replica(ready=False)), [], True),
         (failing_its_probe(replica(ready=False, deletionTimestamp=CREATED)), [], False),
@@ -144,13 +144,13 @@ def replica(**options):
     ],
     ids=["fails its probe", "stops", "sleeps first", "its node is lost", "a Pod behind it fails its probe"],
 )
-def test_a_busy_replica_of_a_waypoint_renews_nothing(change, renewals, is_busy):
+def test_a_busy_replica_of_a_waypoint_reconnects_nothing(change, reconnects, is_busy):
     guarded = ours(BY_RULE | {"istio.io/use-waypoint": "wp"}), edited(), waypoint()
     replicas = service("wp", ports=(15008,)), replica(), pod("wp-2", "wp", "10.0.2.2")
     west = Cluster("west", [system("west"), GATEWAY, *guarded, *replicas], mode=RunMode.ADDON)
     west.world.apply([change])
     commit = finish(west.world)
-    assert (list(commit.renewals), len(commit.busy_waypoints)) == (renewals, is_busy)
+    assert (list(commit.reconnects), len(commit.busy_waypoints)) == (reconnects, is_busy)
     assert not commit.stopping
     if is_busy:
         [(key, state)] = commit.busy_waypoints

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from peerd.derive.names.generated_names import detour_name, private_selector
+from peerd.derive.names.generated_names import private_selector, synthetic_waypoint_name
 from peerd.model.changes import IstiodChange, TakeoverChange
 from peerd.model.federation import Takeover
 from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
@@ -355,8 +355,8 @@ def test_an_entry_has_the_waypoint_of_the_local_service():
     east = linked(waypoint(), service("reviews", GLOBAL | USES_WAYPOINT), to=peer(*ratings))
     east.apply([namespace("shop", USES_WAYPOINT)])
     assert dict(reviews(east).labels) == USES_WAYPOINT
-    detour = detour_name("ratings.shop.mesh.internal")
-    assert dict(entries(east)["autogen.shop.ratings"].labels)["istio.io/use-waypoint"] == detour
+    synthetic = synthetic_waypoint_name("ratings.shop.mesh.internal")
+    assert dict(entries(east)["autogen.shop.ratings"].labels)["istio.io/use-waypoint"] == synthetic
     assert all(dict(each.labels)["istio.io/use-waypoint"] == "none" for each in endpoints(east))
 
 

@@ -129,9 +129,11 @@ def test_an_imported_name_has_all_that_double_hbone_needs():
     assert (workload.tunnel_protocol, workload.trust_domain) == (TunnelProtocol.HBONE, "")
     assert (workload.locality.zone, workload.capacity) == ("us-1", 1)
     assert workload.network_gateway.destination == NetworkAddress("west", b"\xc6\x33\x64\x14")
-    (entrance,) = [each for name, each in cluster.addresses.items() if name.startswith("NetworkGateway/")]
-    assert (entrance.network, entrance.service_account) == ("west", "eastwest")
-    assert entrance.namespace == "istio-system"
+    (gateway_address,) = [
+        each for name, each in cluster.addresses.items() if name.startswith("NetworkGateway/")
+    ]
+    assert (gateway_address.network, gateway_address.service_account) == ("west", "eastwest")
+    assert gateway_address.namespace == "istio-system"
     assert LOCAL not in cluster.addresses
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.derive.local.pod_facts import is_ready, named_ports, node_entrance, pod_facts, workload_name
+from peerd.derive.local.pod_facts import addresses_of_node, is_ready, named_ports, pod_facts, workload_name
 from peerd.model.address import Locality, Port
 from tests.support.rigs.clusters import put
 from tests.support.rigs.derived import derive, workload
@@ -177,4 +177,4 @@ def test_a_pod_has_the_locality_of_its_node(labels, locality):
 def test_other_clusters_prefer_the_external_address_of_a_node(addresses, expected):
     listed = [{"type": kind, "address": address} for kind, address in addresses.items()]
     node = put("Node", {"metadata": {"name": "n"}, "status": {"addresses": listed}}).object
-    assert node_entrance(node).addresses(["IPv4"])[0] == expected
+    assert addresses_of_node(node).addresses(["IPv4"])[0] == expected

@@ -63,7 +63,7 @@ def v1(labels=BOUND, **options):
     )
 
 
-def entrances(cluster):
+def authorities(cluster):
     return {name for name in cluster.gateway_clusters if not name.startswith(PAST_WAYPOINT)}
 
 
@@ -86,12 +86,12 @@ def as_older(cluster):
 )
 def test_a_waypoint_that_would_misjudge_peers_is_closed_until_its_owner_accepts_that(objects, code):
     east, west = linked([UNBOUND, UNREADY], objects)
-    assert (calls_peer(east), entrances(west)) == (False, set())
+    assert (calls_peer(east), authorities(west)) == (False, set())
     assert code in west.codes(SERVICE)
     assert west.generated["ServiceEntry/shop/autogen.shop.reviews"].ports, "local callers keep both names"
     write(west, GAPS)
     settle(east, west)
-    assert (calls_peer(east), entrances(west)) == (True, {f"{ORDINARY}:80", f"{HOST}:80"})
+    assert (calls_peer(east), authorities(west)) == (True, {f"{ORDINARY}:80", f"{HOST}:80"})
 
 
 def test_a_field_of_a_newer_istio_closes_even_between_equal_waypoints():
@@ -102,12 +102,12 @@ def test_a_field_of_a_newer_istio_closes_even_between_equal_waypoints():
     settle(east, west)
     assert gateway(west) != "passes"
     assert not calls_peer(east)
-    assert not entrances(west)
+    assert not authorities(west)
 
 
 def test_an_equal_waypoint_passes_a_closed_one_only_if_it_is_closed_too():
     east, west = linked([ON_PORT], [ON_PORT])
-    assert (calls_peer(east), gateway(west), entrances(west)) == (True, "passes", set())
+    assert (calls_peer(east), gateway(west), authorities(west)) == (True, "passes", set())
     assert not east.probed_services
     write(east, GAPS)
     settle(east, west)
@@ -122,7 +122,7 @@ def test_only_the_listed_port_closes():
         [service("reviews", GLOBAL, ports=ports)],
         [service("reviews", GLOBAL | BOUND, ports=ports), policy(TO_WAYPOINT, ports=["9090", "7"])],
     )
-    assert entrances(west) == {f"{ORDINARY}:80", f"{HOST}:80"}
+    assert authorities(west) == {f"{ORDINARY}:80", f"{HOST}:80"}
     assert (bool(for_envoys(east, ORDINARY)), for_envoys(east, ORDINARY, 9090)) == (True, {})
     assert not ztunnels_call_peer(east)
     assert "for ztunnels, because it has closed port 9090" in routes(east)["west"].text
@@ -290,16 +290,16 @@ def test_a_cluster_without_pods_admits_nobody_while_it_calls_a_restricted_servic
         return service(name, GLOBAL, ports=[HTTP], selector={"app": "reviews"}, annotations=notes)
 
     east, west = linked([v1({}), TO_V1], [restricted()])
-    assert f"{ORDINARY}:80" in entrances(east)
+    assert f"{ORDINARY}:80" in authorities(east)
     write(east, UNREADY)
     assert for_envoys(east, f"{name}.shop.svc.cluster.local")
-    assert entrances(east).isdisjoint({f"{ORDINARY}:80", f"{HOST}:80"})
+    assert authorities(east).isdisjoint({f"{ORDINARY}:80", f"{HOST}:80"})
     assert "RelayClosed" not in east.codes(SERVICE), "no peer would call it"
     write(east, SHARED_WAYPOINT)
     assert "RelayClosed" in east.codes(SERVICE)
     write(west, restricted(**{"policy-gaps": "allow"}))
     settle(east, west)
-    assert f"{ORDINARY}:80" in entrances(east)
+    assert f"{ORDINARY}:80" in authorities(east)
 
 
 def owner(*trees, **settings):

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from hypothesis import Phase, given, settings
 
-from peerd.derive.names.generated_names import detour_name
+from peerd.derive.names.generated_names import synthetic_waypoint_name
 from peerd.model.address import NetworkMode, Workload, ip_text
 from peerd.model.changes import ObjectChange
 from peerd.model.generated import GeneratedServiceEntry
@@ -86,11 +86,11 @@ def check(mode, home, objects):
     assert {key: after.get(key) for key in before if after.get(key) != before[key]} == {}
     assert {key: calls_after.get(key) for key in calls if calls_after.get(key) != calls[key]} == {}
     added = {key: each for key, each in after.items() if key not in before}
-    # A detour in the system namespace has only a hash of the tenant's host in its name.
+    # A synthetic waypoint in the system namespace has only a hash of the tenant's host in its name.
     hosts = (
         host for entry in added.values() if isinstance(entry, GeneratedServiceEntry) for host in entry.hosts
     )
-    own = (TENANT, *map(detour_name, hosts))
+    own = (TENANT, *map(synthetic_waypoint_name, hosts))
     assert [key for key, record in added.items() if not any(name in f"{key} {record}" for name in own)] == []
     # A Service selects the entries of its own namespace, whatever their names are.
     assert {each.namespace for (_, part, _), each in added.items() if part == "generated"} <= {

@@ -132,7 +132,7 @@ def called(cluster):
 
 def routes(cluster):
     name = cluster.federation[NAME]
-    return name.effect, [each.route.reason for each in name.unusual]
+    return name.effect, [each.call_share.reason for each in name.unusual]
 
 
 @pytest.mark.provokes("TrustIsRenewing")

@@ -4,8 +4,8 @@ import pytest
 
 from peerd.kube.managed_object import ManagedObject
 from peerd.kube.objects import Ref
+from peerd.kube.priorities import Urgency, WritePriority
 from peerd.kube.resources import SERVICE_ENTRY
-from peerd.kube.turns import Turn, Urgency
 from peerd.kube.write_queue import WriteQueue
 
 
@@ -93,7 +93,7 @@ def test_a_queued_write_wakes_the_writer(queue):
 def test_a_server_that_does_not_answer_gets_few_reports_but_still_the_objects_that_calls_need(queue):
     for number in range(100):
         report = managed(f"report-{number}")
-        report.turn = Turn(Urgency.REPORT, topics=())
+        report.priority = WritePriority(Urgency.REPORT, topics=())
         queue.add(report, 0.0, 0.0)
     assert len(pop_all(queue)) == 4
     queue.add(managed("entry"), 0.0, 0.0)

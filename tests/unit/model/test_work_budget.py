@@ -7,7 +7,7 @@ import pytest
 from peerd.limits import RENEWED_NAMES, RETURNING_NAMES, SLOW_PROBES_S, hits
 from peerd.model.work_budget import Work, WorkBudget
 
-RETURNS, RENEWALS = map(Work, (RETURNING_NAMES, RENEWED_NAMES))
+RETURNS, RECONNECTS = map(Work, (RETURNING_NAMES, RENEWED_NAMES))
 WEST_IS_SLOW = frozenset({"west"})
 
 
@@ -31,15 +31,15 @@ def test_a_large_mesh_takes_turns_at_the_pace_of_its_limit():
 
 
 def test_kinds_of_work_share_the_pace_and_none_starves():
-    granted = turns(WorkBudget(), {RETURNS: 500, RENEWALS: 200})
-    assert max(granted[RENEWALS]) < max(granted[RETURNS]) == pytest.approx(5 + 700 / 20, abs=2)
-    assert max((Counter(granted[RETURNS]) + Counter(granted[RENEWALS])).values()) == 40
+    granted = turns(WorkBudget(), {RETURNS: 500, RECONNECTS: 200})
+    assert max(granted[RECONNECTS]) < max(granted[RETURNS]) == pytest.approx(5 + 700 / 20, abs=2)
+    assert max((Counter(granted[RETURNS]) + Counter(granted[RECONNECTS])).values()) == 40
 
 
 def test_other_work_does_not_come_on_top_of_a_fail_over():
     budget = WorkBudget()
     budget.spend(RETURNS, 5000, 0)
-    assert turns(budget, {RENEWALS: 30})[RENEWALS] == {5: 30}
+    assert turns(budget, {RECONNECTS: 30})[RECONNECTS] == {5: 30}
 
 
 def test_work_for_many_services_waits_while_probes_are_slow_but_only_for_a_minute():

@@ -8,7 +8,7 @@ import pytest
 from peerd import limits
 from peerd.derive.commit import Commit
 from peerd.model.mode import RunMode
-from peerd.model.routing import CallShare, ClusterRoute, Reason
+from peerd.model.routing import CallShare, ClusterShare, Reason
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
 from peerd.observe.page.verdicts import Paths
@@ -55,10 +55,10 @@ class Rig:
         commit = finish(self.east.world)
         self.history.committed(commit, is_starting=False)
 
-    def route(self, names, route):
-        each = None if route is None else ClusterRoute("west", LINK, route)
+    def call_share(self, names, call_share):
+        each = None if call_share is None else ClusterShare("west", LINK, call_share)
         self.history.committed(
-            Commit(1, routes=tuple(((name, LINK), each) for name in names)), is_starting=False
+            Commit(1, call_shares=tuple(((name, LINK), each) for name in names)), is_starting=False
         )
 
     def peer(self, path, *state):
@@ -168,7 +168,7 @@ async def test_hostile_text_stays_text_in_every_view(query, status):
 async def test_a_fault_and_its_end_are_listed_with_their_times():
     rig = Rig(service("cart", GLOBAL))
     rig.peer(Path.PROBING, PeerState.SYNCING)
-    for path, route in (
+    for path, call_share in (
         (Path.REACHED, None),
         (Path.UNREACHABLE, CallShare(Reason.UNREACHABLE, 0)),
         (Path.REACHED, None),
@@ -176,7 +176,7 @@ async def test_a_fault_and_its_end_are_listed_with_their_times():
         rig.now += 10
         for _ in range(2):
             rig.peer(path)
-            rig.route([NAME], route)
+            rig.call_share([NAME], call_share)
     expected = [
         "08:00:30 west ✓ back", "08:00:30 west ✓ live", "08:00:20 west ! dropped",
         "08:00:20 west ✕ gateway silent", "08:00:10 west ✓ live",
@@ -190,7 +190,7 @@ async def test_a_fault_and_its_end_are_listed_with_their_times():
 @pytest.mark.parametrize("reason", Reason)
 async def test_every_reason_of_the_routing_decision_is_told(reason):
     rig = Rig()
-    rig.route([NAME], CallShare(reason, 0))
+    rig.call_share([NAME], CallShare(reason, 0))
     assert reason.text in items(await rig.show({}), "changes")[0]
 
 
@@ -216,8 +216,8 @@ def test_the_list_is_limited_and_busy_names_do_not_push_out_a_peer():
     rig = Rig()
     rig.peer(Path.UNREACHABLE)
     for number in range(limits.CHANGES.value + 5):
-        rig.route([f"shop/n{number}"], CallShare(Reason.NO_ENDPOINTS))
-    rig.route([f"shop/m{number}" for number in range(500)], CallShare(Reason.UNREACHABLE, 0))
+        rig.call_share([f"shop/n{number}"], CallShare(Reason.NO_ENDPOINTS))
+    rig.call_share([f"shop/m{number}" for number in range(500)], CallShare(Reason.UNREACHABLE, 0))
     changes = rig.history.changes()
     assert len(changes) == limits.CHANGES.value + 1
     assert (len(changes[0].names), changes[0].count) == (limits.CHANGE_NAMES.value, 500)

@@ -23,7 +23,7 @@ def apart(meshes, *names):
 def join_as_before(meshes, line):
     """Join as release 0.12.0 did, whose values and gateways had no word about load balancers and names."""
     with pytest.MonkeyPatch.context() as earlier:
-        earlier.setattr("peerd.operate.join.entrance.with_default", lambda _live, state: state)
+        earlier.setattr("peerd.operate.join.gateway_exposure.with_default", lambda _live, state: state)
         earlier.setattr("peerd.operate.join.choosing.choose", lambda _plan, _installed: None)
         earlier.setattr("tests.support.fakes.running_istio.is_private_by_default", lambda _service: False)
         return succeed(meshes, line)

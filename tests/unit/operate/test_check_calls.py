@@ -5,17 +5,17 @@ import pytest
 
 from peerd.model.diagnostic import Level
 from peerd.model.federation import FederatedName, ServedName
-from peerd.model.routing import CallShare, ClusterRoute, Reason, effect_of
+from peerd.model.routing import CallShare, ClusterShare, Reason, effect_of
 from peerd.operate.check.calls import calls
 from peerd.operate.check.catalogue import Check
 from peerd.status.call_status import status_of
 from tests.support.builders.checked_facts import cluster, mesh, one, problems, replica
 
-STANDBY = ClusterRoute("south", "istio-system/south", CallShare(Reason.FARTHER))
+STANDBY = ClusterShare("south", "istio-system/south", CallShare(Reason.FARTHER))
 
 
 def north(share, reason=Reason.UNREACHABLE):
-    return ClusterRoute("north", "istio-system/north", CallShare(reason, share, last=bool(share)))
+    return ClusterShare("north", "istio-system/north", CallShare(reason, share, last=bool(share)))
 
 
 def name(service, called, *routes):

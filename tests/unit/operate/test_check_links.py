@@ -152,8 +152,8 @@ def test_a_gateway_without_an_address_is_an_error_and_a_node_port_is_fine():
         "its Service has no address yet",
     )
     nodes = east_west("east", **{"peering.solo.io/data-plane-service-type": "nodeport"})
-    entrance = {"type": "IPAddress", "value": "10.0.0.1", "port": 31008, "controlPort": 31012}
-    page = overview("east", gateway={"namespace": "istio-system", "addresses": [entrance]})
+    gateway_address = {"type": "IPAddress", "value": "10.0.0.1", "port": 31008, "controlPort": 31012}
+    page = overview("east", gateway={"namespace": "istio-system", "addresses": [gateway_address]})
     here = cluster("east", gateways=(nodes,), replicas=(replica("east", overview=page),))
     (line,) = lines(links.gateway, here)
     assert line.findings[0].message == "istio-system/istio-eastwest available at 10.0.0.1:31008"
@@ -259,8 +259,8 @@ def test_a_link_without_a_gateway_address_is_an_error():
 
 def test_node_ports_that_no_peer_learns_are_not_shown_with_the_addresses_of_another_gateway():
     nodes = east_west("east", **{"peering.solo.io/data-plane-service-type": "nodeport"})
-    entrance = {"type": "IPAddress", "value": "203.0.113.9", "port": 15008, "controlPort": 15012}
-    page = overview("east", gateway={"namespace": "istio-eastwest", "addresses": [entrance]})
+    gateway_address = {"type": "IPAddress", "value": "203.0.113.9", "port": 15008, "controlPort": 15012}
+    page = overview("east", gateway={"namespace": "istio-eastwest", "addresses": [gateway_address]})
     here = cluster("east", gateways=(nodes,), replicas=(replica("east", overview=page),))
     _, finding = one(lines(links.gateway, here))
     assert (finding.code, finding.severity) == ("GatewayNotReady", Level.WARNING)

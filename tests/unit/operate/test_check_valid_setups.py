@@ -38,10 +38,10 @@ def two_namespaces():
 
 def node_ports():
     annotation = {"peering.solo.io/data-plane-service-type": "nodeport"}
-    entrance = {
+    own_gateway = {
         "addresses": [{"type": "IPAddress", "value": "10.0.0.1", "port": 31008, "controlPort": 31012}]
     }
-    peerd = replica("east", "west", overview=overview("east", gateway=entrance))
+    peerd = replica("east", "west", overview=overview("east", gateway=own_gateway))
     gateway = east_west("east", **annotation)
     gateway["status"]["addresses"] = []
     return mesh(

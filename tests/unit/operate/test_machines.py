@@ -10,7 +10,7 @@ from peerd.model import balancers
 from peerd.model.address import Workload
 from peerd.model.mesh import Settings
 from peerd.operate.errors import NotDoneError
-from peerd.operate.machines import entrance, work
+from peerd.operate.machines import load_balancer, work
 from peerd.operate.machines.folder import Access, files_of
 from peerd.operate.machines.objects import Machine, Port, objects_of, read_machine
 from tests.support.builders.cards import overview
@@ -141,13 +141,13 @@ async def test_a_load_balancer_for_the_ztunnel_port_is_found(
     async def replicas(_):
         return [SimpleNamespace(tree={"metadata": {"labels": PEERD | {"app": "istiod"}}})]
 
-    monkeypatch.setattr(entrance, "find_replicas", replicas)
+    monkeypatch.setattr(load_balancer, "find_replicas", replicas)
     cluster = SimpleNamespace(client=SimpleNamespace(list=listed), context="east", option="--context east")
     if "expose" not in expected:
-        assert await entrance.of_peerd(cluster, "istio-system") == expected
+        assert await load_balancer.of_peerd(cluster, "istio-system") == expected
     else:
         with pytest.raises(NotDoneError, match=f"kubectl --context east {expected}"):
-            await entrance.of_peerd(cluster, "istio-system")
+            await load_balancer.of_peerd(cluster, "istio-system")
 
 
 async def test_a_cluster_with_an_external_ca_takes_no_machine(monkeypatch):
@@ -172,5 +172,5 @@ async def test_a_load_balancer_that_may_make_istiod_public_gets_a_warning(ingres
     cluster = SimpleNamespace(client=SimpleNamespace(list=AsyncMock(return_value=[service])))
     istio, words = SimpleNamespace(namespace="istio-system", istiods=[deployment("istiod", {})]), []
     (host,) = ingress.values()
-    assert await entrance.of_istiod(cluster, istio, words.append) == f"{host}:443"
+    assert await load_balancer.of_istiod(cluster, istio, words.append) == f"{host}:443"
     assert bool(words) is is_warned

@@ -7,7 +7,7 @@ import pytest
 from peerd.model.address import Locality, Workload
 from peerd.model.federation import Capacity, FederationScope
 from peerd.model.work_budget import WorkBudget
-from peerd.peering.core.connection_renewals import RenewalCounts
+from peerd.peering.core.reconnects import ReconnectCounts
 from peerd.peering.exports import ExportAnnouncer, PeerExports
 from tests.support.fakes.timers import Timers
 from tests.support.rigs.peering import service
@@ -21,7 +21,7 @@ class Exporter:
     def __init__(self, patch):
         self.timers = Timers(patch, 0.0)
         self.sent = []
-        self.exports = ExportAnnouncer(self._announce, self.timers, RenewalCounts(WorkBudget()))
+        self.exports = ExportAnnouncer(self._announce, self.timers, ReconnectCounts(WorkBudget()))
 
     def put(self, healthy, name=NAME, **fields):
         self.exports.put([(name, None if healthy is None else service("reviews", healthy, **fields))])

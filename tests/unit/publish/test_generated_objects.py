@@ -5,7 +5,7 @@ import pytest
 
 from peerd.limits import GENERATED_BYTES, hits
 from peerd.model.federation import FederatedName
-from peerd.model.generated import DetourGateway, GeneratedPort
+from peerd.model.generated import GeneratedPort, SyntheticWaypoint
 from peerd.model.keys import ENTRY_CLUSTERS
 from tests.support.builders.generated_objects import (
     NOBODY,
@@ -61,14 +61,14 @@ async def test_service_entries_come_first_and_go_last():
     assert rig.api.objects == {}
 
 
-async def test_a_detour_gets_its_address_while_a_peer_is_silent_and_is_deleted_later():
+async def test_a_synthetic_waypoint_gets_its_address_while_a_peer_is_silent_and_is_deleted_later():
     host = "autogen-reviews.shop.svc.cluster.local"
-    detour = DetourGateway("shop", "autogen-reviews", host)
-    rig = await started(detour, unheard=frozenset({NORTH}))
+    synthetic = SyntheticWaypoint("shop", "autogen-reviews", host)
+    rig = await started(synthetic, unheard=frozenset({NORTH}))
     await rig.settle(2)
     status = rig.api.get("gateways", "shop", "autogen-reviews")["status"]
     assert status["addresses"] == [{"type": "Hostname", "value": host}]
-    rig.kept.update([(key_of(detour), None)])
+    rig.kept.update([(key_of(synthetic), None)])
     rig.kept.start(NOBODY)
     await rig.settle(2)
     assert rig.api.objects == {}

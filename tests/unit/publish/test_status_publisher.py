@@ -7,7 +7,7 @@ from peerd.limits import FIRST_STATUS_S, STATUS_REWRITES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord
 from peerd.model.problems.catalogue import PROBLEMS
-from peerd.model.routing import CallShare, ClusterRoute, Effect, Reason
+from peerd.model.routing import CallShare, ClusterShare, Effect, Reason
 from peerd.peering.core.session import PeerState
 from peerd.status.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
 from peerd.status.service_conditions import FEDERATED, REACHABLE, ROUTED
@@ -215,12 +215,12 @@ async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(
 
 
 def lacking(cause="SelectorMatchesNothing"):
-    problem = PROBLEMS[cause]("", "f", *PROBLEMS[cause].placeholders)
+    problem = PROBLEMS[cause]("", "f", *PROBLEMS[cause].variables)
     return msgspec.structs.replace(NAME, obstacles=(problem,), idle_here=True)
 
 
 def with_west(reason, effect=Effect.NONE):
-    unusual = () if reason is None else (ClusterRoute("west", "ns/west", CallShare(reason, 0)),)
+    unusual = () if reason is None else (ClusterShare("west", "ns/west", CallShare(reason, 0)),)
     called = () if unusual else ("west",)
     return msgspec.structs.replace(
         NAME, clusters=("west",), others=1, here=True, called=called, unusual=unusual, effect=effect
@@ -308,7 +308,7 @@ async def test_one_change_of_a_peer_rewrites_its_link_at_once_and_its_services_i
     rig.statuses.update_names(names.items())
     await rig.start(90)
     rig.api.requests.clear()
-    drained = (ClusterRoute("west", "ns/west", CallShare(Reason.DRAINED, 0)),)
+    drained = (ClusterShare("west", "ns/west", CallShare(Reason.DRAINED, 0)),)
     rig.statuses.update_names(
         (key, msgspec.structs.replace(name, unusual=drained, called=())) for key, name in names.items()
     )
@@ -325,8 +325,8 @@ async def test_each_of_many_new_services_gets_one_status_although_its_peers_arri
     """The peers fall behind: they need a tenth and a fifth longer for the same Services."""
     await rig.start()
     for second in range(120):
-        for peers, pace in (((), 1), (("north",), 1.1), (("north", "west"), 1.2)):
-            for n in (n for n in range(200) if int(n * pace / per_second) == second):
+        for peers, rate in (((), 1), (("north",), 1.1), (("north", "west"), 1.2)):
+            for n in (n for n in range(200) if int(n * rate / per_second) == second):
                 if not peers:
                     rig.service(f"s{n}")
                 name = FederatedName(f"shop/s{n}", f"s{n}.shop.mesh.internal", True, peers, len(peers))

@@ -44,5 +44,5 @@ def test_the_status_names_the_loss_also_where_the_calls_stay(west, effect):
     scale(mesh, "west", west)
     mesh.probed("west", Health.LOSSY)
     status = mesh.east.federation[NAME]
-    assert [to.route.reason for to in status.unusual if to.cluster == "west"] == [Reason.LOSSY]
+    assert [to.call_share.reason for to in status.unusual if to.cluster == "west"] == [Reason.LOSSY]
     assert status.effect is effect

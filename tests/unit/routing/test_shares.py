@@ -54,7 +54,7 @@ def test_a_peer_without_calls_does_not_replace_a_recovering_one(verdict):
 def test_the_pods_of_a_healthy_peer_change_nothing_of_a_failing_one():
     mesh = Mesh()
     mesh.probed("north", Health.FAILING)
-    routes = mesh.east.world._tables.routing.routes
+    routes = mesh.east.world._tables.routing.call_shares
     derived, run = [], routes.run
     routes.run = lambda key: (derived.append(key), run(key))
     scale(mesh, "west", 5)

@@ -466,7 +466,7 @@ def test_weights_reach_the_waypoints_of_other_clusters(flat):
 
 
 @pytest.mark.provokes("SteeringBehindWaypoint")
-def test_our_waypoint_keeps_calls_here_and_its_stand_in_follows_the_weights():
+def test_our_waypoint_keeps_calls_here_and_its_failover_waypoint_follows_the_weights():
     mesh = Mesh([*behind_waypoint("east"), shop(weights="west=80,north=20")], objects=behind_waypoint)
     assert not any("weighted" in name for name in mesh.east.addresses)
     assert "SteeringBehindWaypoint" in mesh.east.codes(SERVICE)

@@ -36,21 +36,21 @@ from tests.support.rigs.worlds import finish
 WEST, NORTH = "istio-system/west", "istio-system/north"
 
 
-def paced(slow=(), **options):
+def rate_limited(slow=(), **options):
     mesh = Mesh(**options)
     mesh.east.world.let_imports_wait(lambda: frozenset(slow))
     return mesh
 
 
 def test_calls_leave_a_failing_peer_at_once():
-    mesh = paced()
+    mesh = rate_limited()
     mesh.probed("west", FAILING)
     assert percent(mesh) == {"north": 100}
 
 
 @pytest.mark.parametrize(("pods_in_west", "at_once"), [(2, {"north"}), (5, {"north", "west"})])
 def test_a_return_waits_unless_the_other_pods_are_too_few(pods_in_west, at_once):
-    mesh = paced()
+    mesh = rate_limited()
     scale(mesh, "west", pods_in_west)
     mesh.probed("west", FAILING)
     mesh.probed("west", RECOVERING)
@@ -62,7 +62,7 @@ def test_a_return_waits_unless_the_other_pods_are_too_few(pods_in_west, at_once)
 
 @pytest.mark.parametrize(("slow", "called"), [((), "west"), ({WEST}, "west"), ({NORTH}, "north")])
 def test_calls_hurry_to_a_flapping_peer_unless_their_gateway_is_only_short_of_time(slow, called):
-    mesh = paced(slow)
+    mesh = rate_limited(slow)
     for peer, health in ("west", FAILING), ("west", Health.FLAPPING), ("north", FAILING):
         mesh.probed(peer, health)
     assert percent(mesh) == {called: 100}
@@ -71,7 +71,7 @@ def test_calls_hurry_to_a_flapping_peer_unless_their_gateway_is_only_short_of_ti
 
 @pytest.mark.parametrize("slow", [(), {WEST, NORTH}])
 def test_a_name_without_a_path_is_derived_at_once_unless_gateways_are_slow_and_the_page_always_says_so(slow):
-    mesh = paced(slow)
+    mesh = rate_limited(slow)
     mesh.probed("west", FAILING)
     mesh.probed("north", FAILING)
     assert bool(mesh.east.world.waiting.services) == bool(slow)
@@ -80,7 +80,7 @@ def test_a_name_without_a_path_is_derived_at_once_unless_gateways_are_slow_and_t
 
 @pytest.mark.parametrize(("slow", "called"), [((), {"north", "west"}), ({WEST, NORTH}, {"west"})])
 def test_calls_do_not_hurry_from_a_slow_peer_that_has_just_failed_to_one_that_failed_before(slow, called):
-    mesh = paced(slow)
+    mesh = rate_limited(slow)
     mesh.probed("north", FAILING)
     mesh.probed("west", FAILING)
     assert percent(mesh).keys() == called
@@ -93,7 +93,7 @@ def test_the_return_of_a_peers_waypoint_waits_unless_it_brings_a_port(ports, at_
         guarded = service("reviews", GLOBAL | {"istio.io/use-waypoint": "wp"}, ports=ports)
         return *behind_waypoint("west", ready=ready), guarded
 
-    mesh = paced(objects=behind_waypoint)
+    mesh = rate_limited(objects=behind_waypoint)
     change(mesh, "west", *west(ready=False))
     change(mesh, "west", *west(ready=True))
     assert ("west" in percent(mesh)) == at_once
@@ -118,7 +118,7 @@ def test_the_only_peer_with_a_port_does_not_wait():
         both = HTTP, {"name": "grpc", "port": 9000}
         return [service("reviews", GLOBAL, ports=both if cluster == "north" else (80,)), *pods(cluster)]
 
-    mesh = paced(objects=objects)
+    mesh = rate_limited(objects=objects)
     mesh.probed("north", FAILING)
     mesh.probed("north", RECOVERING)
     assert not mesh.east.world.waiting.services
@@ -167,10 +167,10 @@ class Twins:
         )
         self._link("south", "0")
         self._grant()
-        self.paced, self._given = new_world(mesh.east.world.mesh.settings), 0
+        self.rate_limited, self._given = new_world(mesh.east.world.mesh.settings), 0
         self.health, self.drained = dict.fromkeys(self.PEERS, Health.GOOD), set()
         self.follow()
-        self.paced.let_imports_wait()
+        self.rate_limited.let_imports_wait()
 
     def _objects(self, name, count=2, *, waypoint_is_ready=True, annotations=None):
         labels = BY_RULE if self._is_addon else GLOBAL
@@ -216,15 +216,15 @@ class Twins:
         return name, kind, how
 
     def follow(self):
-        self.paced.apply(self.mesh.east.inputs[self._given :])
+        self.rate_limited.apply(self.mesh.east.inputs[self._given :])
         self._given = len(self.mesh.east.inputs)
-        while not self.paced.idle:
-            finish(self.paced)
-            self.paced.waiting.release_urgent()
+        while not self.rate_limited.idle:
+            finish(self.rate_limited)
+            self.rate_limited.waiting.release_urgent()
 
     def shown(self):
-        """Return the clusters of the name, for the paced copy and for east."""
-        worlds = self.paced, self.mesh.east.world
+        """Return the clusters of the name, for the rate-limited copy and for east."""
+        worlds = self.rate_limited, self.mesh.east.world
         return [{to.cluster: to for to in world.served_names.get(self.name).clusters} for world in worlds]
 
     def is_bad(self, name):
@@ -239,7 +239,7 @@ def test_no_call_that_real_routing_would_save_waits(mode, seed):
         print(twins.change())
         twins.follow()
         lagging, prompt = twins.shown()
-        waited += bool(twins.paced.waiting.services)
+        waited += bool(twins.rate_limited.waiting.services)
         late, right = ({name for name, to in each.items() if to.share} for each in (lagging, prompt))
         if any(prompt[name].reason is not Reason.UNREACHABLE for name in right):
             assert late
@@ -248,7 +248,7 @@ def test_no_call_that_real_routing_would_save_waits(mode, seed):
             assert lagging[name].healthy == to.healthy
             assert (lagging[name].reason is Reason.UNREACHABLE) == (to.reason is Reason.UNREACHABLE)
         if step % 20 == 19:
-            twins.paced.waiting.release(twins.paced.waiting.services)
+            twins.rate_limited.waiting.release(twins.rate_limited.waiting.services)
             twins.follow()
             assert twins.shown()[0] == prompt
     assert waited

@@ -40,10 +40,10 @@ DISTRIBUTION = "networking.istio.io/traffic-distribution"
 PLACES = (("west", "west-a"), ("west", "west-b"), ("west", "west-c"), ("north", ""), ("south", ""), ("", ""))
 
 
-def entrances(mesh, network="east", zone=""):
+def gateway_addresses(mesh, network="east", zone=""):
     ztunnel = Ztunnel(mesh.east.addresses.values())
     shares = (
-        ztunnel.entrances(Client(network, locality=Locality("east", zone)), target.workload)
+        ztunnel.gateway_addresses(Client(network, locality=Locality("east", zone)), target.workload)
         for target in mesh.targets()
     )
     return {place for each in shares for place, share in each.items() if share > 1e-6}
@@ -107,7 +107,7 @@ def test_retries_follow_health_and_the_order_of_the_service():
 def test_a_retry_never_passes_a_waypoint_by():
     mesh = Mesh([*hop(), *behind_waypoint("east", ready=False)])
     change(mesh, "west", *behind_waypoint("west"))
-    assert entrances(mesh) == REPLICAS
+    assert gateway_addresses(mesh) == REPLICAS
     assert attempts(mesh) == {"west west"}
 
 
@@ -139,22 +139,22 @@ def test_the_name_of_one_cluster_stays_with_that_cluster():
 @pytest.mark.provokes("HopHasNoReplica", "HopReplicaSilent")
 def test_calls_go_directly_if_no_replica_can_take_them():
     mesh = Mesh(hop())
-    assert (entrances(mesh), codes(mesh)) == (REPLICAS, set())
+    assert (gateway_addresses(mesh), codes(mesh)) == (REPLICAS, set())
     for second, expected in ((GOOD, {("10.0.9.2", 15007)}), (FAILING, DIRECT)):
         mesh.results(
             "own", Probed((ProbedAddress("10.0.9.1:15007", FAILING), ProbedAddress("10.0.9.2:15007", second)))
         )
-        assert (entrances(mesh), codes(mesh)) == (expected, {("own", "HopReplicaSilent")})
+        assert (gateway_addresses(mesh), codes(mesh)) == (expected, {("own", "HopReplicaSilent")})
     mesh.results("own", None)
     others = [replica(3, namespace="shop"), replica(4, account="other")]
     mesh.east.apply([replica(1, ready=False), replica(2, ports={}), *others])
-    assert (entrances(mesh), codes(mesh)) == (DIRECT, {("own", "HopHasNoReplica")})
+    assert (gateway_addresses(mesh), codes(mesh)) == (DIRECT, {("own", "HopHasNoReplica")})
 
 
 def test_pods_prefer_a_near_replica_and_machines_in_other_networks_use_none():
     mesh = Mesh([*hop(), node("a", "east", "a"), replica(1, node="a")])
-    assert entrances(mesh, zone="a") == {("10.0.9.1", 15007)}
-    assert entrances(mesh, "office", zone="a") == entrances(mesh, "office") == DIRECT
+    assert gateway_addresses(mesh, zone="a") == {("10.0.9.1", 15007)}
+    assert gateway_addresses(mesh, "office", zone="a") == gateway_addresses(mesh, "office") == DIRECT
 
 
 def test_endpoints_that_ztunnels_kept_from_an_earlier_peerd_go_directly():
@@ -162,13 +162,13 @@ def test_endpoints_that_ztunnels_kept_from_an_earlier_peerd_go_directly():
     (kept,) = mesh.targets()
     mesh.east.apply([PeerChange(ObjectKey("istio-system", "west"), None)])
     ztunnel = Ztunnel(mesh.east.addresses.values())
-    assert ztunnel.entrances(Client("east"), kept.workload) == {(ADDRESSES["west"], 15008): 1}
+    assert ztunnel.gateway_addresses(Client("east"), kept.workload) == {(ADDRESSES["west"], 15008): 1}
 
 
 def test_a_hop_that_is_turned_off_serves_until_its_pods_are_gone():
     mesh = Mesh(hop())
     mesh.east.apply([gateway("false")])
-    assert entrances(mesh) == DIRECT
+    assert gateway_addresses(mesh) == DIRECT
     assert attempts(mesh)
     assert mesh.east.hop_listeners
     mesh.east.apply([gone("Pod", "istio-system", f"own-{number}") for number in (1, 2)])
@@ -179,9 +179,9 @@ def test_a_hop_that_is_turned_off_serves_until_its_pods_are_gone():
 def test_one_link_can_ask_for_the_hop():
     mesh = Mesh()
     mesh.link("west", ADDRESSES["west"], annotations=notes(local_hop="True"))
-    assert (entrances(mesh), codes(mesh)) == (DIRECT, {("west", "HopNotOffered")})
+    assert (gateway_addresses(mesh), codes(mesh)) == (DIRECT, {("west", "HopNotOffered")})
     mesh.east.apply(hop("per-link"))
-    assert (entrances(mesh), codes(mesh)) == (REPLICAS | {(ADDRESSES["north"], 15008)}, set())
+    assert (gateway_addresses(mesh), codes(mesh)) == (REPLICAS | {(ADDRESSES["north"], 15008)}, set())
     assert [each.hosts for each in mesh.east.hop_relay.values()] == [(ADDRESSES["west"],)]
 
 
@@ -204,7 +204,7 @@ def test_on_a_flat_network_only_calls_through_a_gateway_take_the_hop():
     assert codes(mesh) == {(name, "HopOnFlatNetwork") for name in ADDRESSES}
     assert not any(each.outer for each in mesh.targets())
     scale(mesh, "north", 0)
-    assert entrances(mesh, "flat") == REPLICAS
+    assert gateway_addresses(mesh, "flat") == REPLICAS
 
 
 @pytest.mark.provokes("HopEnvoyTooOld", "HopPortTaken")
@@ -225,7 +225,7 @@ def test_the_oldest_links_keep_the_hop():
     mesh.east.apply(
         remote_gateway(f"a{n}", f"a{n}", f"192.0.2.{n}", created=later) for n in range(HOP_LINKS.value)
     )
-    assert (entrances(mesh), codes(mesh)) == (REPLICAS, {("own", "HopTooManyLinks")})
+    assert (gateway_addresses(mesh), codes(mesh)) == (REPLICAS, {("own", "HopTooManyLinks")})
     assert len(mesh.east.hop_targets) == HOP_LINKS.value + 1
 
 

@@ -88,7 +88,7 @@ async def test_an_autoscalers_steps_are_no_move():
     assert (logged, east.rig.api.writes, east.history.changes()) == ([], [], ())
 
 
-async def test_calls_are_as_usual_once_they_are_home_although_the_stand_in_has_died():
+async def test_calls_are_as_usual_once_they_are_home_although_the_failover_waypoint_has_died():
     east = await OnCall(2, NEAR).start()
     east.remove_pods("east")
     east.mesh.probed("west", FAILING)

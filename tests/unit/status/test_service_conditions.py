@@ -10,7 +10,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
 from peerd.model.problems.catalogue import AREAS, PROBLEMS
 from peerd.model.problems.exports import ReachProblem
-from peerd.model.routing import CallShare, ClusterRoute, Reason
+from peerd.model.routing import CallShare, ClusterShare, Reason
 from peerd.model.service_details import DETAILS
 from peerd.publish.events import TRANSITION_REASONS
 from peerd.status.conditions import PROBLEM
@@ -47,7 +47,7 @@ def test_an_ordinary_service_has_no_condition():
 
 
 def test_clusters_are_named_with_ours_first_and_stale_ones_marked():
-    avoided = ClusterRoute("west", "ns/west", CallShare(Reason.STALE, 0))
+    avoided = ClusterShare("west", "ns/west", CallShare(Reason.STALE, 0))
     by_type = conditions(name("north", "west", unusual=(avoided,)))
     clusters = "east (this cluster), north, west (stale)"
     assert by_type[FEDERATED] == ("True, Exported", f"{HOST} is served by clusters {clusters}")

@@ -53,6 +53,6 @@ def test_a_conflict_invents_no_distribution_and_no_winner(mode):
 @pytest.mark.parametrize("weights", ["east=90,west=10", "east=50,west=50"])
 def test_a_distribution_that_overrides_weights_is_the_reason(weights):
     mesh = mesh_with(RunMode.ADDON, ours=NEAR | notes(weights=weights), theirs=NEAR)
-    reasons = {to.cluster: to.route.reason for to in mesh.east.federation[KEY].unusual}
+    reasons = {to.cluster: to.call_share.reason for to in mesh.east.federation[KEY].unusual}
     assert (mesh.percent(), reasons["west"]) == ({"east": 100}, Reason.FARTHER)
     assert "traffic distribution" in message(mesh, ROUTED)

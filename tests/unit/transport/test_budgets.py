@@ -15,7 +15,7 @@ from peerd.transport.http2 import _run
 from peerd.transport.http2_connection import Http2Connection
 from peerd.transport.http2_frames import frame
 from peerd.transport.http2_options import FOR_ZTUNNELS
-from peerd.transport.tasks import Turns
+from peerd.transport.tasks import CallbackQueue
 from peerd.transport.visitors import Visitor, Visitors
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import until
@@ -196,7 +196,7 @@ async def test_a_connection_stays_only_if_a_caller_with_rights_uses_it():
 
 
 async def test_the_calls_of_a_crowded_address_do_not_delay_a_call_of_another():
-    turns, served = Turns(), []
+    turns, served = CallbackQueue(), []
     for host in ["flood"] * 100 + ["honest"]:
         turns.wait(partial(served.append, host), host)
     await until(lambda: len(served) >= 101, pause=0)

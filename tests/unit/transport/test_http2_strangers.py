@@ -32,7 +32,7 @@ from peerd.transport.http2_frames import (
     frame,
 )
 from peerd.transport.http2_options import FOR_ZTUNNELS
-from peerd.transport.tasks import Turns
+from peerd.transport.tasks import CallbackQueue
 from tests.support.rigs.streams import echo
 from tests.support.waiting import until
 
@@ -266,7 +266,7 @@ async def test_wrong_frames_end_their_stream_or_their_connection(data, error):
 
 
 async def test_busy_connections_take_turns_and_a_quiet_one_is_answered_at_once():
-    turns, ping = Turns(), frame(PING, 0, 0, bytes(8))
+    turns, ping = CallbackQueue(), frame(PING, 0, 0, bytes(8))
     busy = [Client(ping * 1000, turns) for _ in range(5)]
     assert Client(ping, turns).answers[-1] == frame(PING, 1, 0, bytes(8))
     before = [len(client.answers) for client in busy]
@@ -286,7 +286,7 @@ async def test_a_connection_that_sends_little_each_second_never_waits():
 
 
 async def test_calls_of_many_connections_start_one_in_each_turn_of_the_loop():
-    turns = Turns()
+    turns = CallbackQueue()
     clients = [Client(request(), turns) for _ in range(3)]
     for started in (1, 2, 3):
         await asyncio.sleep(0)

@@ -15,7 +15,7 @@ from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_options import Http2Options
-from peerd.transport.tasks import Turns
+from peerd.transport.tasks import CallbackQueue
 from peerd.transport.tls import FixedTls, client_context, server_context
 from peerd.transport.tls_protocol import TlsConnection, connect
 from tests.support.builders.mesh_certs import Authority
@@ -131,7 +131,7 @@ async def test_other_tasks_run_between_the_handshakes_with_many_dialled_peers(tl
 
 
 async def test_a_long_queue_of_turns_needs_few_turns_and_keeps_its_order():
-    turns, called = Turns(1 / 32), []
+    turns, called = CallbackQueue(1 / 32), []
     for number in range(2000):
         turns.wait(partial(called.append, number))
     for _ in range(200):

@@ -276,7 +276,7 @@ groups:
             of that cluster, or old ones, and do not fail over.
           runbook_url: docs/reference/checks.md#mirrors
 
-      # A healthy mesh reaches the limits that only pace work or shorten a report.
+      # A healthy mesh reaches the limits that only delay work or shorten a report.
       - alert: PeerdLimit
         expr: |-
           sum by (cluster, limit) (increase(

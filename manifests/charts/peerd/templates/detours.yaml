@@ -1,5 +1,5 @@
 {{- if eq .Values.mode "addon" }}
-{{- /* A global name reaches other networks by a detour: a Gateway in its namespace, whose Service is in the mirrors. */}}
+{{- /* A global name reaches other networks by a synthetic waypoint: a Gateway in its namespace, whose Service is in the mirrors. */}}
 {{- $name := printf "%s-%s-detours" (include "peerd.name" .) .Release.Namespace }}
 {{- $metadata := dict "name" $name "labels" (include "peerd.labels" . | fromYaml) | toYaml }}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -46,7 +46,7 @@ spec:
         !(request.namespace in {{ prepend .Values.gateways.namespaces .Release.Namespace | toJson }})
     {{- end }}
   validations:
-    - message: peerd may write only its own detours in this namespace
+    - message: peerd may write only its own synthetic waypoints in this namespace
       reason: Forbidden
       expression: >-
         request.name.startsWith("autogen-") &&

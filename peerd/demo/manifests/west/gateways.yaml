@@ -1,4 +1,4 @@
-# This cluster's own entrance: HBONE for workloads, TLS passthrough to peerd's peer port.
+# This cluster's own gateway: HBONE for workloads, TLS passthrough to peerd's peer port.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:

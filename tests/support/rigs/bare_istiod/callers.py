@@ -126,7 +126,7 @@ class AskedIstiod(Istiod):
 
 
 def about(drafts: Sequence[Draft], answers: dict[Question, Answer]) -> dict[Question, Answer]:
-    """Leave out the names of other namespaces, and detours, which nobody calls by name."""
+    """Leave out the names of other namespaces, and synthetic waypoints, which nobody calls by name."""
     names = {draft.name for draft in drafts}
     return {
         question: answers[question]
@@ -190,7 +190,7 @@ def _path(ztunnel: Ztunnel, client: Client, target: Target, priority: int) -> Pa
     if target.problem:
         address, details = f"{target.problem}:0", ""
     elif target.path == DOUBLE_HBONE:
-        host, port = min(ztunnel.entrances(client, pod))  # one replica stands for our own gateway
+        host, port = min(ztunnel.gateway_addresses(client, pod))  # one replica stands for our own gateway
         address, details = f"{host}:{port}", " ".join(target.outer)
     else:
         labels = pod.workload_name, pod.canonical_name, pod.canonical_revision, pod.cluster_id

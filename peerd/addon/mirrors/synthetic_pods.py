@@ -1,4 +1,4 @@
-"""Builds the placeholder Pods and EndpointSlices that stand for a peer's endpoints behind its gateway.
+"""Builds the synthetic Pods and EndpointSlices that stand for a peer's endpoints behind its gateway.
 
 istiod replaces them with that gateway. It keeps their number as the weight, and accepts their identities. A
 Pod costs it several times as much as an address, so Pods give only the identities and localities.
@@ -32,7 +32,7 @@ from peerd.model.versions import Version
 from peerd.routing.traffic_distribution import main_locality
 
 
-class PlaceholderPods:
+class SyntheticPods:
     """Builds, in `objects`, the Pods and EndpointSlices of one Service for one peer behind a gateway."""
 
     def __init__(
@@ -55,14 +55,14 @@ class PlaceholderPods:
         self._for_ztunnels = bool(peer.ztunnel_weight) and not self._target.has_waypoint
         if peer.facts.imported.origin.flat:
             self._for_ztunnels = False  # they would dial these Pods, so they get entries (gateway_entries.py)
-        envoy_weight = peer.envoy.weight if peer.envoy.is_eligible and not self._target.is_detour else 0
+        envoy_weight = peer.envoy.weight if peer.envoy.is_eligible and not self._target.is_synthetic else 0
         if peer.weight or envoy_weight or peer.envoy.sidecar_weight:
             self._add_ambient(envoy_weight)
         if peer.envoy.sidecar_weight:
             self._add_sidecars(own_network, istiods)
 
     def _add_ambient(self, envoy_weight: int) -> None:
-        """Add the placeholder Pods and EndpointSlices that lead proxies to the peer's gateway over HBONE.
+        """Add the synthetic Pods and EndpointSlices that lead proxies to the peer's gateway over HBONE.
 
         Each identity gets a Pod. Further addresses bring Envoys to *envoy_weight*, and ztunnels to their
         weight.
@@ -79,7 +79,7 @@ class PlaceholderPods:
         kinds = list(_identities_and_localities(peer.identities, weights, listed))
         spread = self._spread
         has_fallback = (
-            spread and spread.has_fallback and not (spread.only_renews or peer.status.splitting_rule)
+            spread and spread.has_fallback and not (spread.only_reconnects or peer.status.splitting_rule)
         )
         account = self._take_account(kinds) if has_fallback and ports else ""
         pods = {kind: self._add_pod(*kind, labels) for kind in kinds}
@@ -93,7 +93,7 @@ class PlaceholderPods:
             if peer.envoy.passes_peer_routes and not has_fallback:
                 called = {pods[kind]: envoy_weight}
         if spread and ports:
-            parts = [{pod: weight} for pod, weight in called.items()] if spread.only_renews else [called]
+            parts = [{pod: weight} for pod, weight in called.items()] if spread.only_reconnects else [called]
             added = (self._add_spreading_pods(part, spread, account) for part in parts)
             called = dict(item for part in added for item in part.items())
         endpoints = [
@@ -132,9 +132,9 @@ class PlaceholderPods:
         key = peer.cluster, "pods", plain.namespace, plain.pod
         usual, locality = self.objects[key], main_locality(peer.locality_weights.items())
         assert isinstance(usual, MirrorPod)  # noqa: S101 (`_add_pod` has put it there)
-        if spread.only_renews:
+        if spread.only_reconnects:
             locality = usual.locality
-        if peer.status.splitting_rule and not spread.only_renews:
+        if peer.status.splitting_rule and not spread.only_reconnects:
             locality = Locality(usual.locality.region)  # the plain endpoints keep their zones for the rule
         elif spread.has_fallback:
             self.objects[key] = replace(usual, locality=shared(spread.fallback_locality(locality)))
@@ -183,7 +183,7 @@ class PlaceholderPods:
 
     @staticmethod
     def _labels(network: str, *, for_sidecars: bool) -> tuple[tuple[str, str], ...]:
-        """Return a placeholder Pod's labels: its Istio network and, for sidecars, `tlsMode: istio`."""
+        """Return a synthetic Pod's labels: its Istio network and, for sidecars, `tlsMode: istio`."""
         tls = ((keys.TLS_MODE, "istio"),) if for_sidecars else ()
         return shared(((keys.NETWORK, network), *tls))
 
@@ -206,7 +206,7 @@ class PlaceholderPods:
         *,
         ambient: bool = True,
     ) -> MirrorEndpoint:
-        """Add a placeholder Pod with this SPIFFE identity, and return an endpoint that refers to it.
+        """Add a synthetic Pod with this SPIFFE identity, and return an endpoint that refers to it.
 
         Without *address*, it gets an unused one. Its name depends on all its fields, because Envoys would not
         notice a change.
@@ -248,7 +248,7 @@ class PlaceholderPods:
 def _identities_and_localities(
     identities: Sequence[str], weights: Mapping[Locality, int], listed: Container[Locality]
 ) -> Iterator[tuple[str, Locality]]:
-    """Yield an identity and a locality for each placeholder Pod, so that each of both has a Pod.
+    """Yield an identity and a locality for each synthetic Pod, so that each of both has a Pod.
 
     Only the *listed* localities need one. The identities take turns by units of weight. Keep this order, so
     that istiod keeps the same Pods through an upgrade.

@@ -63,7 +63,7 @@ def xds_port(gateway: Gateway) -> int:
     return next((each.port for each in gateway.spec.listeners if each.name == XDS_LISTENER), XDS_PORT)
 
 
-class Entrances(Record, frozen=True):
+class GatewayAddresses(Record, frozen=True):
     """The addresses of a peer's gateway.
 
     The flag in `used`, `spare` and `reserves` is true if the address comes from the peer, not from the link.
@@ -78,7 +78,7 @@ class Entrances(Record, frozen=True):
     record: GatewayRecord = GatewayRecord()  # for the Gateway's status
 
 
-def find_entrances(
+def find_gateway_addresses(
     gateway: Gateway,
     info: PeerInfo | None,
     usable: Callable[[str], bool],
@@ -87,7 +87,7 @@ def find_entrances(
     home: str = "",
     has_istiod: bool = False,
     cut_off: bool = False,
-) -> Entrances:
+) -> GatewayAddresses:
     """Return the addresses of the peer's gateway for an istio-remote Gateway.
 
     *info* is the peer's description. An address in *info* is used only if *usable* returns true for its host.
@@ -102,13 +102,13 @@ def find_entrances(
     own = status_addresses(gateway, port) if port else ()
     dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
     cluster = gateway.metadata.labels.get(keys.CLUSTER)
-    recorded = recorded_entrances(gateway)
+    recorded = recorded_gateway_addresses(gateway)
     if recorded.current and (info is None or (cut_off and _is_newer(recorded, info, history))):
         info = info or PeerInfo(cluster or gateway.metadata.name, "", "", "")
         info = msgspec.structs.replace(info, addresses=recorded.current)
         history = recorded_history(recorded, dialled)
     if info is None:
-        return Entrances(() if automatic else tuple((address, False) for address in own))
+        return GatewayAddresses(() if automatic else tuple((address, False) for address in own))
     if automatic:
         # istiod uses the link's addresses even after the peer has moved.
         places = set(map(place_of, own)) if has_istiod else announced_places(info)
@@ -152,7 +152,7 @@ def find_entrances(
         seen.update(new)
         return tuple((each, place not in trusted) for place, each in new.items())
 
-    return Entrances(
+    return GatewayAddresses(
         used=flagged(used),
         spare=flagged(spare if follows else (*spare, *own)),
         reserves=flagged(choice.reserves if has_choice else ()),
@@ -188,8 +188,8 @@ def _is_here(address: DataPlaneAddress) -> bool:
     return is_loopback(parse_ip(address.value))
 
 
-def recorded_entrances(gateway: Gateway) -> GatewayRecord:
-    """Return the entrances that a Gateway's status records.
+def recorded_gateway_addresses(gateway: Gateway) -> GatewayRecord:
+    """Return the gateway addresses that a Gateway's status records.
 
     The result is empty if the Gateway's addresses have changed since its status was written.
     """

@@ -1,4 +1,4 @@
-"""What decides when a write gets its turn."""
+"""Decides which write comes first."""
 
 from collections import OrderedDict
 from collections.abc import Hashable
@@ -19,11 +19,11 @@ class Urgency(IntEnum):
     REPORT = 3  # no call depends on it
 
 
-class Turn(Record, frozen=True):
+class WritePriority(Record, frozen=True):
     """Writes of equal urgency take turns by `peer`, and those of one peer by namespace.
 
     Objects of a namespace that have a topic in common depend on each other. Among them, writes come before
-    deletions, in the `order` that `Writer.ensure` was given. An object lends its turn to those before it.
+    deletions, in the `order` that `Writer.ensure` was given. An object lends its priority to those before it.
 
     A write that `removes` an endpoint passes its object's rate limit. The write that adds the endpoint again
     waits longer for that, so the object's rate stays the same.
@@ -35,10 +35,10 @@ class Turn(Record, frozen=True):
     removes: bool = False
 
 
-USUAL_TURN = Turn()
+USUAL_PRIORITY = WritePriority()
 
 
-class Turns(Generic[_Item]):
+class RoundRobinQueue(Generic[_Item]):
     """A queue in which peers take turns, and so do the namespaces of each peer. It holds each item once."""
 
     def __init__(self) -> None:

@@ -1,9 +1,10 @@
-"""Narrow names: the names of one cluster or one Pod of a global service (docs/apps/stateful-services.md).
+"""Per-Pod hostnames of a global service, and per-cluster ones (docs/apps/stateful-services.md).
 
-ztunnel resolves only Services, and crosses networks only by a Service's name. So each narrow name is a global
-service of its own, which one cluster serves. Its name is `<cluster>.<service>` or
+Both work alike, so the source calls both *per-Pod names*.
+ztunnel resolves only Services, and crosses networks only by a Service's name. So each per-Pod name is a
+global service of its own, which one cluster serves. Its name is `<cluster>.<service>` or
 `<hostname>.<cluster>.<service>`, and all later steps treat it like any other service. Peers do not receive it
-as a service: they build it from the summary of the whole service (imports/narrow_imports.py).
+as a service: they build it from the summary of the whole service (imports/per_pod_imports.py).
 """
 
 import msgspec
@@ -26,25 +27,25 @@ from peerd.model.kube.istio import ServiceEntry
 from peerd.model.printable import some
 from peerd.model.problems.base import Problem
 from peerd.model.problems.istiod import IstiodProblem
-from peerd.model.problems.names import NarrowNameProblem
+from peerd.model.problems.names import PerPodNameProblem
 from peerd.model.record import Record
 
 _POD_FIELD = "spec.clusterIP"
 _POD_LABEL = "statefulset.kubernetes.io/pod-name"
 
 
-def narrow_name(service: str, cluster: str, hostname: str = "") -> str:
+def per_pod_name(service: str, cluster: str, hostname: str = "") -> str:
     """Return what stands before the namespace in the name of one cluster, or of a Pod in that cluster."""
     return f"{hostname}.{cluster}.{service}" if hostname else f"{cluster}.{service}"
 
 
-def is_narrow(name: str) -> bool:
+def is_per_pod_or_cluster(name: str) -> bool:
     """*name* is a service's name, with or without its namespace. The names of other services have no dots."""
     return "." in name
 
 
-def narrow_hosts(name: str, namespace: str, whole: str, aliases: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the global host and the aliases of a narrow *name*, or nothing if one is too long for DNS.
+def per_pod_hosts(name: str, namespace: str, whole: str, aliases: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the global host and the aliases of a per-Pod *name*, or nothing if one is too long for DNS.
 
     *whole* and *aliases* are the hosts of the whole service. KEP-1645 has names for Pods, but forbids names
     for clusters.
@@ -56,8 +57,8 @@ def narrow_hosts(name: str, namespace: str, whole: str, aliases: tuple[str, ...]
     return tuple(hosts) if all(len(host) <= LONGEST_HOST for host in hosts) else ()
 
 
-class Narrowed(Record, frozen=True):
-    """The narrow names of one of our services."""
+class PerPodHostnames(Record, frozen=True):
+    """The per-Pod names of one of our services."""
 
     cluster: bool = False  # our cluster has a name
     pods: dict[str, tuple[PodName, ...]] = {}  # the Pods that have a name, by hostname
@@ -77,8 +78,8 @@ class PodService(Record, frozen=True):
 _STILL_MADE = (None, IstiodProblem.NameOnlyForPeers)
 
 
-class NarrowNames:
-    """`table` is keyed like *scoped*, `scoped` by `<namespace>/<narrow name>`, and `of_pod` by uid."""
+class PerPodNames:
+    """`table` is keyed like *scoped*, `scoped` by `<namespace>/<per-Pod name>`, and `of_pod` by uid."""
 
     def __init__(
         self,
@@ -99,16 +100,18 @@ class NarrowNames:
             "named Pods", given.inputs.pod_names, lambda _uid, pod: (f"{pod.namespace}/{pod.subdomain}",)
         )
         joined = (given.inputs.services, entries, self._pods)
-        self.table = engine.derive("narrow names", scoped, self._narrow, joined=joined)
-        self.scoped = engine.derive_many("services of narrow names", self.table, _by_key)
+        self.table = engine.derive("per-Pod names", scoped, self._per_pod, joined=joined)
+        self.scoped = engine.derive_many("services of per-Pod names", self.table, _by_key)
         self.of_pod = engine.derive_many("names of Pods", self.table, self._by_pod, joined=(scoped,))
         self.diagnostics = engine.derive_many(
-            "narrow name diagnostics", self.table, lambda _ctx, _key, narrowed: narrowed.diagnostics
+            "per-Pod name diagnostics",
+            self.table,
+            lambda _ctx, _key, pod_hostnames: pod_hostnames.diagnostics,
         )
 
-    def _narrow(self, ctx: Context, _key: str, whole: ScopedService) -> Narrowed | None:
+    def _per_pod(self, ctx: Context, _key: str, whole: ScopedService) -> PerPodHostnames | None:
         definition = whole.definition
-        if definition is None or is_narrow(definition.name) or not whole.has_global_names:
+        if definition is None or is_per_pod_or_cluster(definition.name) or not whole.has_global_names:
             return None
         wanted: dict[str, tuple[PodName, ...]] = {"": ()} if self._wants_cluster_name(ctx, whole) else {}
         for pod in self._named_pods(ctx, whole):
@@ -121,23 +124,23 @@ class NarrowNames:
         count = 0
         for hostname, pods in wanted.items():
             count += len(pods)
-            name = narrow_name(definition.name, self._cluster, hostname)
-            hosts = narrow_hosts(name, definition.namespace, definition.host, whole.aliases)
+            name = per_pod_name(definition.name, self._cluster, hostname)
+            hosts = per_pod_hosts(name, definition.namespace, definition.host, whole.aliases)
             selector = _selector(whole, pods)
             problem = self._refusal(ctx, whole, pods, count) or self._limitation(whole, hosts, selector)
             if problem is not None:
                 problems.setdefault(problem, []).append(f"{name}.{definition.host.partition('.')[2]}")
             if problem in _STILL_MADE:
                 services[hostname] = _service(whole, definition, name, hosts, selector)
-            if problem in _STILL_MADE or problem is NarrowNameProblem.ClusterIdNoDnsLabel:
+            if problem in _STILL_MADE or problem is PerPodNameProblem.ClusterIdNoDnsLabel:
                 told[hostname] = pods
-        if NarrowNameProblem.TooManyPodNames in problems:
+        if PerPodNameProblem.TooManyPodNames in problems:
             hit(POD_NAMES)
         field = CLUSTER_NAMES.field if len(wanted) == 1 and "" in wanted else _POD_FIELD
         diagnostics = keyed(
             kind(whole.info.where, field, some(hosts, most=1)) for kind, hosts in problems.items()
         )
-        return Narrowed(told.pop("", None) is not None, told, services, diagnostics)
+        return PerPodHostnames(told.pop("", None) is not None, told, services, diagnostics)
 
     def _wants_cluster_name(self, ctx: Context, whole: ScopedService) -> bool:
         """As with the scope, a Namespace's value applies to its Services only."""
@@ -166,32 +169,32 @@ class NarrowNames:
     ) -> Problem[str] | None:
         """*count* includes the *pods* of this name, and those of all names before it."""
         if count > POD_NAMES.value:
-            return NarrowNameProblem.TooManyPodNames
+            return PerPodNameProblem.TooManyPodNames
         # A call to a Pod's ordinary name goes through the waypoint of the Pod, not that of the Service.
         if whole.info.service.has_waypoint or any(
             self._waypoints.for_workload(ctx, pod.namespace, pod.labels).waypoint for pod in pods
         ):
-            return NarrowNameProblem.NameBypassesWaypoint
+            return PerPodNameProblem.NameBypassesWaypoint
         if pods and not is_label(pods[0].hostname):
-            return NarrowNameProblem.HostnameNoDnsLabel
-        return None if is_label(self._cluster) else NarrowNameProblem.ClusterIdNoDnsLabel
+            return PerPodNameProblem.HostnameNoDnsLabel
+        return None if is_label(self._cluster) else PerPodNameProblem.ClusterIdNoDnsLabel
 
     def _limitation(
         self, whole: ScopedService, hosts: tuple[str, ...], selector: labels.Labels
     ) -> Problem[str] | None:
         if not hosts:
-            return NarrowNameProblem.NameTooLong
+            return PerPodNameProblem.NameTooLong
         if selector or not self._mode.has_istiod:
             return None
         has_named_port = any(target for _, target in whole.info.port_names)
-        return NarrowNameProblem.NameNeedsPortNumbers if has_named_port else IstiodProblem.NameOnlyForPeers
+        return PerPodNameProblem.NameNeedsPortNumbers if has_named_port else IstiodProblem.NameOnlyForPeers
 
-    def _by_pod(self, ctx: Context, _key: str, narrowed: Narrowed) -> dict[str, PodService]:
+    def _by_pod(self, ctx: Context, _key: str, pod_hostnames: PerPodHostnames) -> dict[str, PodService]:
         whole = ctx.same(self._wholes)
         return {
             pod_uid(self._cluster, pod.namespace, pod.name): PodService(service.info.key, whole.info.key)
-            for hostname, service in narrowed.services.items()
-            for pod in narrowed.pods.get(hostname, ())
+            for hostname, service in pod_hostnames.services.items()
+            for pod in pod_hostnames.pods.get(hostname, ())
             if whole is not None
         }
 
@@ -210,7 +213,7 @@ def _selector(whole: ScopedService, pods: tuple[PodName, ...]) -> labels.Labels:
 def _service(
     whole: ScopedService, definition: Definition, name: str, hosts: tuple[str, ...], selector: labels.Labels
 ) -> ScopedService:
-    """Return the service of a narrow name. It has no ordinary name, so its endpoints count by its host."""
+    """Return the service of a per-Pod name. It has no ordinary name, so its endpoints count by its host."""
     host, *aliases = hosts
     service = msgspec.structs.replace(whole.info.service, name=name, hostname=host, addresses=())
     return msgspec.structs.replace(
@@ -224,7 +227,8 @@ def _service(
     )
 
 
-def _by_key(_ctx: Context, _key: str, narrowed: Narrowed) -> dict[str, ScopedService]:
+def _by_key(_ctx: Context, _key: str, pod_hostnames: PerPodHostnames) -> dict[str, ScopedService]:
     return {
-        f"{each.info.service.namespace}/{each.info.service.name}": each for each in narrowed.services.values()
+        f"{each.info.service.namespace}/{each.info.service.name}": each
+        for each in pod_hostnames.services.values()
     }

@@ -1,4 +1,4 @@
-"""The narrow names of imported services (names/narrow_names.py).
+"""The per-Pod names of imported services (names/per_pod_names.py).
 
 A peer says only that its cluster wants a name, and which hostnames its Pods have. The names are built here,
 from the cluster id of the link. So a peer cannot make a name of another cluster.
@@ -11,7 +11,7 @@ import msgspec
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.alias_templates import is_label
-from peerd.derive.names.narrow_names import narrow_hosts, narrow_name
+from peerd.derive.names.per_pod_names import per_pod_hosts, per_pod_name
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.model.address import Locality
@@ -19,33 +19,33 @@ from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedService, NamedPod
 from peerd.model.keys import USE_WAYPOINT
-from peerd.model.problems.names import NarrowNameProblem
+from peerd.model.problems.names import PerPodNameProblem
 from peerd.model.routing import WHOLE
 
 _Key = tuple[str, str]  # the Gateway's key and the service's `<namespace>/<name>`
 
 
-def narrow_keys(imported: Import) -> dict[str, _Key]:
-    """Return the keys of an import's narrow imports by Pod name. The cluster's key has the empty name."""
+def per_pod_keys(imported: Import) -> dict[str, _Key]:
+    """Return the keys of an import's per-Pod imports by Pod name. The cluster's key has the empty name."""
     service, origin = imported.service, imported.origin
     hostnames = {pod: each.hostname for each in service.pods for pod in each.names}
     return {
-        pod: (origin.peer, f"{service.namespace}/{narrow_name(service.name, origin.cluster, hostname)}")
+        pod: (origin.peer, f"{service.namespace}/{per_pod_name(service.name, origin.cluster, hostname)}")
         for pod, hostname in (hostnames | ({"": ""} if service.cluster_name else {})).items()
     }
 
 
-class NarrowImports:
-    """One more import for each narrow name of *imports*, which all have some. *scoped* has our services."""
+class PerPodImports:
+    """One more import for each per-Pod name of *imports*, which all have some. *scoped* has our services."""
 
     def __init__(
         self, engine: Engine, *, imports: Collection[_Key, Import], scoped: Collection[str, ScopedService]
     ) -> None:
         self._scoped = scoped
-        self.table = engine.derive_many("narrow imports", imports, self._narrow)
-        self.diagnostics = engine.derive_many("narrow import diagnostics", imports, self._check)
+        self.table = engine.derive_many("per-Pod imports", imports, self._per_pod)
+        self.diagnostics = engine.derive_many("per-Pod import diagnostics", imports, self._check)
 
-    def _narrow(self, ctx: Context, key: _Key, imported: Import) -> dict[_Key, Import]:
+    def _per_pod(self, ctx: Context, key: _Key, imported: Import) -> dict[_Key, Import]:
         if self._check(ctx, key, imported):
             return {}
         # Draining sends calls to other clusters, and these names have none.
@@ -65,28 +65,28 @@ class NarrowImports:
         cluster = imported.origin.cluster
         if not is_label(cluster):
             field = "metadata.labels[topology.istio.io/cluster]"
-            return keyed([NarrowNameProblem.PeerIdNoDnsLabel(f"Gateway/{key[0]}", field, cluster)])
+            return keyed([PerPodNameProblem.PeerIdNoDnsLabel(f"Gateway/{key[0]}", field, cluster)])
         own = ctx.get(self._scoped, key[1])
         if own is not None and own.definition is not None and own.info.service.has_waypoint:
             field = f"metadata.labels[{USE_WAYPOINT}]"
-            return keyed([NarrowNameProblem.PeerNamesBypassWaypoint(f"{own.info.source}/{key[1]}", field)])
+            return keyed([PerPodNameProblem.PeerNamesBypassWaypoint(f"{own.info.source}/{key[1]}", field)])
         return {}
 
 
-def has_narrow_names(imported: Import) -> bool:
+def has_per_pod_names(imported: Import) -> bool:
     service = imported.service
     return (service.cluster_name or bool(service.pods)) and not service.waypoint
 
 
 def _services(imported: Import) -> Iterator[FederatedService]:
     whole = imported.service
-    if imported.bridged is Way.TO_SIDECARS:  # the bridge does not know narrow names
+    if imported.bridged is Way.TO_SIDECARS:  # the bridge does not know per-Pod names
         whole = msgspec.structs.replace(whole, capacity=())
     parts = [("", whole.capacity, whole.sidecars)] if whole.cluster_name else []
     parts += [(pod.hostname, _capacity(whole, pod), ()) for pod in whole.pods]
     for hostname, capacity, sidecars in parts:
-        name = narrow_name(whole.name, imported.origin.cluster, hostname)
-        if hosts := narrow_hosts(name, whole.namespace, whole.global_host, imported.aliases):
+        name = per_pod_name(whole.name, imported.origin.cluster, hostname)
+        if hosts := per_pod_hosts(name, whole.namespace, whole.global_host, imported.aliases):
             yield msgspec.structs.replace(
                 whole,
                 name=name,

@@ -2,8 +2,8 @@
 
 istiod gives a ServiceEntry no endpoints in other networks. But ztunnel calls a waypoint in another network
 through that network's gateway, and asks there for the hostname that was called. So while such peers get
-calls, the ServiceEntry's waypoint is a *detour*: a waypoint Gateway whose Service exists only in the mirrors,
-with the clusters' gateways as its endpoints. No proxy runs for it.
+calls, the ServiceEntry's waypoint is a *synthetic waypoint*: a waypoint Gateway whose Service exists only in
+the mirrors, with the clusters' gateways as its endpoints. No proxy runs for it.
 """
 
 from collections.abc import Iterable
@@ -12,13 +12,13 @@ from peerd.addon.routing.tables import IstiodTables
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.generated_names import detour_name
+from peerd.derive.names.generated_names import synthetic_waypoint_name
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import DetourGateway, GeneratedServiceEntry
+from peerd.model.generated import GeneratedServiceEntry, SyntheticWaypoint
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS, Gateway
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.routing import Reason
@@ -26,11 +26,12 @@ from peerd.model.routing import Reason
 _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 
 
-class GlobalDetours:
-    """Makes the detour of each global name that may need one.
+class SyntheticWaypoints:
+    """Makes the synthetic waypoint of each global name that may need one.
 
-    `table` has the detours' Gateways by object, and `by_name` has them by the resource name of the
-    ServiceEntry's first host. `near` has the hostnames with ready endpoints of peers on the local network.
+    `table` has the synthetic waypoints' Gateways by object, and `by_name` has them by the resource name of
+    the ServiceEntry's first host. `near` has the hostnames with ready endpoints of peers on the local
+    network.
     """
 
     def __init__(
@@ -51,10 +52,12 @@ class GlobalDetours:
             "Istio's own east-west gateways", given.inputs.gateways, self._key_if_istio_gateway
         )
         self.near = engine.aggregate("names with peers on our network", (flat,), served_names)
-        self.by_name = engine.derive_many("detours of global names", entries, self._detour_gateway)
-        self.table = engine.derive_many("objects of detours", self.by_name, _keyed_by_object)
+        self.by_name = engine.derive_many(
+            "synthetic waypoints of global names", entries, self._synthetic_waypoint
+        )
+        self.table = engine.derive_many("objects of synthetic waypoints", self.by_name, _keyed_by_object)
         self.diagnostics = engine.derive_many(
-            "global names without a detour", entries, self._check_reachability
+            "global names without a synthetic waypoint", entries, self._check_reachability
         )
 
     def _key_if_istio_gateway(self, _key: str, gateway: Gateway) -> Iterable[str]:
@@ -63,10 +66,10 @@ class GlobalDetours:
         return [ISTIOS_EAST_WEST_CLASS] if is_istio_gateway and not untrusted(gateway, self._settings) else []
 
     def _would_disturb_istio_gateway(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
-        """Return whether *entry* must get no detour waypoint, because Istio's east-west gateway runs here.
+        """Return whether *entry* must get no synthetic waypoint, since Istio's east-west gateway runs here.
 
-        That gateway ends all its open connections whenever a global Service, such as a detour, comes or goes.
-        A Service whose owner asked for a global name gets its detour anyway.
+        That gateway ends all its open connections whenever a global Service, such as a synthetic waypoint,
+        comes or goes. A Service whose owner asked for a global name gets its synthetic waypoint anyway.
         """
         return bool(ctx.find(self._istio_gateways, ISTIOS_EAST_WEST_CLASS)) and not self._names.is_asked_for(
             ctx, entry.service
@@ -76,9 +79,9 @@ class GlobalDetours:
         """Return whether this cluster has no ready endpoint for the ServiceEntry's hostname."""
         return self._routing.local_state(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
 
-    def _detour_gateway(
+    def _synthetic_waypoint(
         self, ctx: Context, _key: str, entry: GeneratedServiceEntry
-    ) -> dict[str, DetourGateway]:
+    ) -> dict[str, SyntheticWaypoint]:
         """Return the proxyless waypoint Gateway that leads ztunnels from *entry* to other networks.
 
         Its key is the hostname's resource name. The result is empty if none is needed or possible. A
@@ -87,17 +90,17 @@ class GlobalDetours:
         if not entry.ports or _NO_WAYPOINT not in entry.labels:
             return {}
         if not self.has_no_local_endpoints(ctx, entry) and ctx.get(self._mixed, entry.name_key) is None:
-            # If the detour is created in advance, a fail-over needs only one write. It costs an object,
-            # so that is done only if the Service's owner has asked for the global name.
+            # If the synthetic waypoint is created in advance, a fail-over needs only one write. It costs an
+            # object, so that is done only if the Service's owner has asked for the global name.
             name = ctx.get(self._names.names, entry.name_key)
             if not self._names.is_asked_for(ctx, entry.service) or name is None or not name.peers:
                 return {}
         scope = self._scope.global_labels(ctx, entry.namespace)
         if scope is None or self._would_disturb_istio_gateway(ctx, entry):
             return {}
-        detour = detour_name(entry.hosts[0])
-        host = self._names.local_host(detour, entry.namespace)
-        return {entry.name_key: DetourGateway(entry.namespace, detour, host)}
+        waypoint = synthetic_waypoint_name(entry.hosts[0])
+        host = self._names.local_host(waypoint, entry.namespace)
+        return {entry.name_key: SyntheticWaypoint(entry.namespace, waypoint, host)}
 
     def _check_reachability(
         self, ctx: Context, _key: str, entry: GeneratedServiceEntry
@@ -105,7 +108,7 @@ class GlobalDetours:
         """Report why ztunnels cannot reach other networks by the global name of *entry*.
 
         The causes are a namespace that istiod does not watch, no rule in `serviceScopeConfigs` that makes the
-        detour global, and a running east-west gateway of Istio.
+        synthetic waypoint global, and a running east-west gateway of Istio.
         """
         namespace, name = _service_namespace(entry), ctx.get(self._names.names, entry.name_key)
         if name is None or not name.peers or ctx.get(self.near, entry.name_key) is not None:
@@ -122,9 +125,9 @@ class GlobalDetours:
         return {}
 
 
-def _keyed_by_object(_ctx: Context, _key: str, detour: DetourGateway) -> dict[str, DetourGateway]:
-    """Return the Gateway of a detour under the key `Gateway/<namespace>/<name>`."""
-    return {f"Gateway/{detour.namespace}/{detour.name}": detour}
+def _keyed_by_object(_ctx: Context, _key: str, waypoint: SyntheticWaypoint) -> dict[str, SyntheticWaypoint]:
+    """Return the Gateway of a synthetic waypoint under the key `Gateway/<namespace>/<name>`."""
+    return {f"Gateway/{waypoint.namespace}/{waypoint.name}": waypoint}
 
 
 def _service_namespace(entry: GeneratedServiceEntry) -> str:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from peerd.limits import FAULT_REWRITES, PROMPT_STATUSES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.problems.exports import ReachProblem
-from peerd.model.routing import CallShare, ClusterRoute, Reason
+from peerd.model.routing import CallShare, ClusterShare, Reason
 from peerd.status.conditions import DATA_PLANE, PROBLEM
 from peerd.status.gateway_conditions import Path, PathFacts
 from peerd.status.service_conditions import REACHABLE, ROUTED
@@ -25,7 +25,7 @@ LAST_DEAD, LAST_BACK = CallShare(Reason.UNREACHABLE, last=True), CallShare(Reaso
 
 
 def route(rig, numbers, to_west, *, here=True):
-    unusual = () if to_west == WELL else (ClusterRoute("west", "ns/west", to_west),)
+    unusual = () if to_west == WELL else (ClusterShare("west", "ns/west", to_west),)
     name = replace(NAME, clusters=("west",), others=1, here=here, unusual=unusual, effect=to_west.effect)
     name = replace(name, called=("west",) if to_west.is_called else ())
     rig.statuses.update_names((f"s{n}", replace(name, service=f"shop/s{n}")) for n in numbers)
@@ -148,8 +148,8 @@ async def test_a_gap_between_pods_writes_nothing_while_a_fault_waits():
     rig = await started(101)
     route(rig, range(101), DEAD)
     await rig.work(20)
-    name = rig.statuses._holds.names("shop/s0")["s0"]
-    unready = ReachProblem.NotReady("", "f", *ReachProblem.NotReady.placeholders)
+    name = rig.statuses._debounce.names("shop/s0")["s0"]
+    unready = ReachProblem.NotReady("", "f", *ReachProblem.NotReady.variables)
     for state in (replace(name, obstacles=(unready,)), name):
         rig.statuses.update_names([("s0", state)])
         await rig.work(5)

@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from peerd.limits import FAULT_REWRITES, FIRST_STATUS_S, PROMPT_STATUSES, STATUS_REWRITES, hit
 from peerd.model.kube.meta import ObjectKey
-from peerd.publish.status_queue import Pace, Place
+from peerd.publish.status_queue import Place, RateLimit
 from peerd.status import service_news as news
 from peerd.status.gateway_conditions import Path
 from peerd.status.service_news import Faults, Names, Status
@@ -38,9 +38,9 @@ _SECONDS_FOR_EACH = 0.2  # each Service that is new makes the pause before a fir
 _LEAST_PAUSE = 1.0
 _PATIENCE = 3  # a first status that keeps changing is written after this number of pauses
 
-USUAL_PACE = Pace(STATUS_REWRITES, within=120.0)
-_FAULT_PACE = Pace(FAULT_REWRITES, within=120.0)
-_RED_PACE = Pace(FAULT_REWRITES, within=25.0)
+USUAL_RATE_LIMIT = RateLimit(STATUS_REWRITES, within=120.0)
+_FAULT_RATE_LIMIT = RateLimit(FAULT_REWRITES, within=120.0)
+_RED_RATE_LIMIT = RateLimit(FAULT_REWRITES, within=25.0)
 
 
 @dataclass(slots=True)
@@ -53,7 +53,7 @@ class _Past:
     doubted_until: float = -inf  # then that gap or that end counts
     is_gap_common: bool = False  # as when a peer's waypoint has no ready Pod
     new_until: float = -inf
-    held_since: float = inf  # since then, its status waits until a fault or its end has lasted
+    debounced_since: float = inf  # since then, its status waits until a fault or its end has lasted
     red_since: float = inf  # since then, its calls fail, and its status does not say so
     fault_ended_at: float = -inf
     has_relapsed: bool = False
@@ -76,7 +76,7 @@ class _Link(NamedTuple):
         return self.path.value[1] == "False"
 
 
-class ServiceHolds:
+class ServiceDebounce:
     """Services are named `<namespace>/<name>`. Times are monotonic."""
 
     def __init__(self, may_be_lossy: Callable[[ObjectKey], bool]) -> None:
@@ -142,27 +142,27 @@ class ServiceHolds:
         self._firsts.pop(place, None)
         if place.kind == "Service" and (past := self._pasts.get(str(place.key))):
             self._doubt(str(place.key), -inf)
-            past.held_since = past.red_since = inf
+            past.debounced_since = past.red_since = inf
             past.shown = news.faults_of(past.names.values())
             past.shown_links = tuple(news.faulty_links(past.names, with_pods=True))
 
     def due(
         self, place: Place, old: Status, new: Status, now: float, *, is_large: bool
-    ) -> tuple[float, Pace]:
-        """Return when the status *new* may replace the written one, and at which pace.
+    ) -> tuple[float, RateLimit]:
+        """Return when the status *new* may replace the written one, and under which rate limit.
 
         *old* is what the API server has, so a replica that starts during a fault waits too. *is_large* says
         that the Services are too many to follow each fault.
         """
         if not old:
-            return self._first_due(place, new, now), USUAL_PACE
+            return self._first_due(place, new, now), USUAL_RATE_LIMIT
         past = self._pasts.get(str(place.key)) if place.kind == "Service" else None
         if past is None:
-            return now, USUAL_PACE
+            return now, USUAL_RATE_LIMIT
         if not is_large or not news.differ_by_calls(old, new):
             links = news.faulty_links(past.names) if news.loses_last_path(old, new) else ()
             is_open = any(self._may_be_lossy(ObjectKey.parse(link)) for link in links)
-            return max(past.doubted_until, now + _ASK_AGAIN if is_open else now), USUAL_PACE
+            return max(past.doubted_until, now + _ASK_AGAIN if is_open else now), USUAL_RATE_LIMIT
         faults, is_red = news.faults_of(past.names.values()), news.turns_red(old, new)
         past.red_since = min(past.red_since, now) if is_red else inf
         if past.doubted_until > -inf and self._in_doubt[place.key.namespace] > PROMPT_STATUSES.value:
@@ -172,18 +172,18 @@ class ServiceHolds:
         elif past.is_gap_common:
             due = min(past.red_since, past.doubted_until - GAP_SECONDS) + LASTING_SECONDS
         else:
-            return past.doubted_until, USUAL_PACE
-        return max(due, past.doubted_until), _RED_PACE if is_red else _FAULT_PACE
+            return past.doubted_until, USUAL_RATE_LIMIT
+        return max(due, past.doubted_until), _RED_RATE_LIMIT if is_red else _FAULT_RATE_LIMIT
 
     def _fault_due(self, past: _Past, faults: Faults, now: float) -> float:
-        if past.held_since == inf:
-            past.held_since = now
+        if past.debounced_since == inf:
+            past.debounced_since = now
             hit(PROMPT_STATUSES)
-        began = past.red_since if past.red_since < inf else max(past.changed_at, past.held_since)
+        began = past.red_since if past.red_since < inf else max(past.changed_at, past.debounced_since)
         if faults.is_waypoint_down == past.shown.is_waypoint_down:
             link_changed_at = self._link_changed_at(past)
-            began = link_changed_at if link_changed_at > past.held_since - _NAMES_LAG else began
-        return min(began + LASTING_SECONDS, past.held_since + _FLAPPING_SECONDS)
+            began = link_changed_at if link_changed_at > past.debounced_since - _NAMES_LAG else began
+        return min(began + LASTING_SECONDS, past.debounced_since + _FLAPPING_SECONDS)
 
     def _link_changed_at(self, past: _Past) -> float:
         """Return when a link last changed that has, or had, a fault on the way to the Service's Pods."""

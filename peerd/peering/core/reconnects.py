@@ -1,12 +1,13 @@
-"""Makes Envoys renew their connections to a service, a quarter at a time (decision D105).
+"""Makes Envoys replace their connections to a service, a quarter at a time (decision D105).
 
 An importer gives `renewed_parts` quarters of an export's endpoints another subzone, for which Envoys open new
-connections. So counting from 0 to 4 renews all, and so does counting back. The importer adds a count of its
+connections. So counting from 0 to 4 replaces all, and so does counting back. The importer adds a count of its
 own for dead connections (dead_connections.py).
 
-All replicas of peerd must show the same counts, or a change of the replica would renew connections too. So
+All replicas of peerd must show the same counts, or a change of the replica would replace connections too. So
 the one with the Lease stores which counts stand at 4. A count that differs from the stored one goes there
-after a minute. That repeats a renewal only if it could not be stored, or if that replica saw no cause for it.
+after a minute. That repeats a reconnect only if it could not be stored, or if that replica saw no cause for
+it.
 """
 
 import heapq
@@ -18,7 +19,7 @@ from typing import Generic, TypeVar
 from msgspec.structs import replace
 
 from peerd.limits import RENEWED_NAMES
-from peerd.model.federation import RENEWAL_PARTS, FederatedService
+from peerd.model.federation import RECONNECT_PARTS, FederatedService
 from peerd.model.work_budget import Work, WorkBudget
 from peerd.peering.core.steady import ExportChange
 
@@ -37,7 +38,7 @@ _Key = TypeVar("_Key", str, tuple[str, str])
 
 
 @dataclass(slots=True)
-class _Renewal:
+class _Reconnect:
     """The count of one service. It never turns between 0 and 4, because a part would be left out."""
 
     parts: int = 0
@@ -53,7 +54,7 @@ class _Renewal:
     @property
     def goal(self) -> int:
         """The end of the last count that is running or wanted."""
-        return self.end if self.wanted is None and not self.is_hurried else RENEWAL_PARTS - self.end
+        return self.end if self.wanted is None and not self.is_hurried else RECONNECT_PARTS - self.end
 
     def due(self, stored: int) -> float:
         """Return when to take the next step."""
@@ -67,7 +68,7 @@ class _Renewal:
 
     def step(self, now: float) -> None:
         if self.parts == self.end:
-            self.end, self.is_hurried = RENEWAL_PARTS - self.end, False
+            self.end, self.is_hurried = RECONNECT_PARTS - self.end, False
             if self.wanted is not None and self.wanted <= now:
                 self.wanted, self.is_urgent = None, False
         self.parts += 1 if self.end else -1
@@ -76,70 +77,70 @@ class _Renewal:
             self.step_seconds, self.turn_seconds = _STEP_SECONDS, _TURN_SECONDS
 
 
-class RenewalCounts(Generic[_Key]):
-    """Times the steps of all renewals. *links* names the peers that a renewal loads. Times are monotonic."""
+class ReconnectCounts(Generic[_Key]):
+    """Times the steps of all reconnects. *links* names the peers that one loads. Times are monotonic."""
 
     def __init__(
         self, budget: WorkBudget, links: Callable[[_Key], Collection[str]] = lambda _key: ()
     ) -> None:
         self._links: Callable[[_Key], Collection[str]] = links
         self._budget, self._work = budget, Work(RENEWED_NAMES)
-        self._counts: dict[_Key, _Renewal] = {}
+        self._counts: dict[_Key, _Reconnect] = {}
         self._stored: frozenset[_Key] = frozenset()
-        self._asked_at = -inf  # when the budget last left some renewals waiting
+        self._asked_at = -inf  # when the budget last left some reconnects waiting
 
     def parts(self, key: _Key) -> int:
         return self._counts[key].parts if key in self._counts else 0
 
     def to_store(self) -> list[_Key]:
         """Return the keys whose counts stand at 4, or will."""
-        return sorted(key for key, renewal in self._counts.items() if renewal.goal)
+        return sorted(key for key, reconnect in self._counts.items() if reconnect.goal)
 
     def follow_store(self, keys: Collection[_Key], now: float, *, at_once: bool) -> None:
         """Receive the stored *keys*. A replica that has served nobody yet takes them over *at_once*."""
         changed, self._stored = self._stored.symmetric_difference(keys), frozenset(keys)
-        parts = RENEWAL_PARTS if at_once else 0
+        parts = RECONNECT_PARTS if at_once else 0
         self._counts |= {
-            key: _Renewal(parts, parts, waits_since=now) for key in keys if key not in self._counts
+            key: _Reconnect(parts, parts, waits_since=now) for key in keys if key not in self._counts
         }
         for key in changed:  # our own evidence may come in a moment, and must not undo this
-            renewal = self._counts.get(key)
-            if renewal and renewal.parts == renewal.goal != self._stored_parts(key):
-                renewal.waits_since = now
+            reconnect = self._counts.get(key)
+            if reconnect and reconnect.parts == reconnect.goal != self._stored_parts(key):
+                reconnect.waits_since = now
 
     def forget(self, key: _Key) -> None:
         self._counts.pop(key, None)
 
     def begin(self, keys: Iterable[_Key], start: float, *, is_urgent: bool) -> None:
-        """Renew *keys* from the time *start* on. Urgent ones skip the budget, but still start in turn."""
+        """Reconnect *keys* from the time *start* on. Urgent ones skip the budget, but still start in turn."""
         wanted = sorted(keys)
         for position, key in enumerate(wanted):
             own = start + is_urgent * min(position, position * _STAGGER_SECONDS // len(wanted))
-            renewal = self._counts.setdefault(key, _Renewal())
-            renewal.wanted = max(own, renewal.wanted or own)
-            renewal.is_urgent |= is_urgent
+            reconnect = self._counts.setdefault(key, _Reconnect())
+            reconnect.wanted = max(own, reconnect.wanted or own)
+            reconnect.is_urgent |= is_urgent
 
     def hurry(self, key: _Key, seconds: float) -> None:
-        """Renew *key* within *seconds*, even if a running count must end first.
+        """Reconnect *key* within *seconds*, even if a running count must end first.
 
         The steps get shorter before the turn does, because istiod may merge steps without harm.
         """
-        renewal = self._counts.setdefault(key, _Renewal())
-        renewal.is_hurried = True
-        steps = 2 * (RENEWAL_PARTS - 1)
+        reconnect = self._counts.setdefault(key, _Reconnect())
+        reconnect.is_hurried = True
+        steps = 2 * (RECONNECT_PARTS - 1)
         step = max(_SHORTEST_STEP, (seconds - _TURN_SECONDS) / steps)
-        renewal.step_seconds = min(renewal.step_seconds, step)
-        renewal.turn_seconds = min(renewal.turn_seconds, max(_SHORTEST_TURN, seconds - steps * step))
+        reconnect.step_seconds = min(reconnect.step_seconds, step)
+        reconnect.turn_seconds = min(reconnect.turn_seconds, max(_SHORTEST_TURN, seconds - steps * step))
 
     def due(self, now: float) -> list[_Key]:
         """Take the steps that are due, and return their keys."""
         stepped: list[_Key] = []
         waiting: list[_Key] = []
-        for key, renewal in list(self._counts.items()):
-            if (due := renewal.due(self._stored_parts(key))) <= now:
-                is_free = renewal.is_urgent or renewal.is_hurried or renewal.parts != renewal.end
+        for key, reconnect in list(self._counts.items()):
+            if (due := reconnect.due(self._stored_parts(key))) <= now:
+                is_free = reconnect.is_urgent or reconnect.is_hurried or reconnect.parts != reconnect.end
                 (stepped if is_free else waiting).append(key)
-            elif due == inf and not renewal.parts and now >= renewal.stepped + _TURN_SECONDS:
+            elif due == inf and not reconnect.parts and now >= reconnect.stepped + _TURN_SECONDS:
                 del self._counts[key]
         granted = self._budget.choose(self._work, {key: self._links(key) for key in waiting}, now)
         self._asked_at = now if len(granted) < len(waiting) else -inf
@@ -149,22 +150,22 @@ class RenewalCounts(Generic[_Key]):
         return stepped
 
     def next_due(self) -> float | None:
-        """Return when to call `due` next, or None if nothing is being renewed."""
-        times = (renewal.due(self._stored_parts(key)) for key, renewal in self._counts.items())
+        """Return when to call `due` next, or None if no reconnect is due."""
+        times = (reconnect.due(self._stored_parts(key)) for key, reconnect in self._counts.items())
         first = min(times, default=inf)
         return None if first == inf else max(first, self._asked_at + _ASK_AGAIN_SECONDS)
 
     def _stored_parts(self, key: _Key) -> int:
-        return RENEWAL_PARTS if key in self._stored else 0
+        return RECONNECT_PARTS if key in self._stored else 0
 
 
-class ConnectionRenewals:
+class Reconnects:
     """Puts the counts into our exports. `put` and `due` return the changes to announce now."""
 
-    def __init__(self, counts: RenewalCounts[str]) -> None:
+    def __init__(self, counts: ReconnectCounts[str]) -> None:
         self._services: dict[str, FederatedService] = {}
         self._counts = counts
-        self._stopping: list[tuple[float, str, float]] = []  # a heap: start, service and seconds of a renewal
+        self._stopping: list[tuple[float, str, float]] = []  # a heap of (start, service, seconds)
 
     def put(self, changes: Sequence[ExportChange]) -> list[ExportChange]:
         """Return *changes*, each with its service's present `renewed_parts`."""
@@ -181,17 +182,17 @@ class ConnectionRenewals:
         return [name for name, service in self._services.items() if service.may_serve_http]
 
     def begin(self, names: Iterable[str], start: float, *, is_urgent: bool) -> None:
-        """Renew the named services from the time *start* on, except those without an endpoint."""
+        """Reconnect the named services from the time *start* on, except those without an endpoint."""
         in_use = (name for name in names if (service := self._services.get(name)) and service.capacity)
         self._counts.begin(in_use, start, is_urgent=is_urgent)
 
     def leave_stopping_pod(self, name: str, seconds: float, now: float) -> None:
-        """Renew a service in time, before one of its Pods stops answering in *seconds*."""
+        """Reconnect a service in time, before one of its Pods stops answering in *seconds*."""
         notice = min(_NOTICE_SECONDS, seconds / 5)
         heapq.heappush(self._stopping, (now + notice, name, seconds * _SHARE_OF_SLEEP - notice))
 
     def next_due(self) -> float | None:
-        """Return when to call `due` next, or None if nothing is being renewed."""
+        """Return when to call `due` next, or None if no reconnect is due."""
         times = self._counts.next_due(), self._stopping[0][0] if self._stopping else None
         return min((time for time in times if time is not None), default=None)
 

@@ -44,7 +44,7 @@ def near(exporter):
     return linked(Cluster("near", [system("west"), remote_gateway("west", "west", "192.0.2.7")]), exporter)
 
 
-def narrow(cluster):
+def per_pod(cluster):
     return sorted(key for key in cluster.addresses if ".db.shop." in key and key.startswith("shop/"))
 
 
@@ -87,7 +87,7 @@ def test_a_named_target_port_is_that_of_the_pod():
 )
 def test_only_pods_with_a_name_in_their_own_cluster_get_one(objects):
     exporter = west(*objects)
-    assert narrow(exporter) == narrow(linked(east(), exporter)) == []
+    assert per_pod(exporter) == per_pod(linked(east(), exporter)) == []
     assert {*exporter.codes(PLACE)} <= {"SelectorMatchesNothing"}
 
 
@@ -112,7 +112,7 @@ def test_the_name_stays_while_a_new_pod_waits_for_its_address():
     assert importer.workloads_of(FIRST) == []
     exporter.apply([gone("Pod", "shop", "db-0")])
     importer.pull("west", exporter)
-    assert narrow(exporter) == narrow(importer) == []
+    assert per_pod(exporter) == per_pod(importer) == []
 
 
 def test_peers_call_a_pod_only_after_its_own_cluster_knows_the_name():
@@ -139,7 +139,7 @@ def test_pods_over_the_quota_get_no_name():
 def test_a_cluster_id_that_is_no_dns_label_is_reported_on_both_sides(cluster_id):
     exporter = west(headless(annotations=ASKS), member(0), cluster_id=cluster_id)
     importer = linked(east(), exporter)
-    assert narrow(exporter) == narrow(importer) == []
+    assert per_pod(exporter) == per_pod(importer) == []
     assert importer.workloads_of("shop/db.shop.mesh.internal")
     assert "ClusterIdNoDnsLabel" in exporter.codes(PLACE)
     assert Reported("PeerIdNoDnsLabel", repr(cluster_id)) in importer.problems("Gateway/istio-system/west")
@@ -148,7 +148,7 @@ def test_a_cluster_id_that_is_no_dns_label_is_reported_on_both_sides(cluster_id)
 @pytest.mark.provokes("HostnameNoDnsLabel")
 def test_a_bad_hostname_costs_only_its_own_name():
     exporter = west(headless(), member(0), member(1, hostname="db.north"))
-    assert narrow(exporter) == narrow(linked(east(), exporter)) == [FIRST]
+    assert per_pod(exporter) == per_pod(linked(east(), exporter)) == [FIRST]
     assert "HostnameNoDnsLabel" in exporter.codes(PLACE)
 
 
@@ -165,9 +165,9 @@ def test_a_name_that_is_too_long_for_dns_is_reported():
 USES = {"istio.io/use-waypoint": "wp"}
 
 
-def test_a_service_with_a_waypoint_has_no_narrow_names():
+def test_a_service_with_a_waypoint_has_no_per_pod_names():
     exporter = west(waypoint(), headless(GLOBAL | USES, annotations=ASKS), member(0))
-    assert narrow(exporter) == narrow(linked(east(), exporter)) == []
+    assert per_pod(exporter) == per_pod(linked(east(), exporter)) == []
     assert not [authority for authority in exporter.gateway_clusters if "west." in authority]
     assert "NameBypassesWaypoint" in exporter.codes(PLACE)
 
@@ -179,17 +179,17 @@ def test_a_pod_with_a_waypoint_of_its_own_has_no_name():
     )
     wp = msgspec.structs.replace(wp, object=msgspec.structs.replace(wp.object, metadata=for_pods))
     exporter = west(wp, headless(), member(0), member(1, labels=USES))
-    assert narrow(exporter) == narrow(linked(east(), exporter)) == [FIRST]
+    assert per_pod(exporter) == per_pod(linked(east(), exporter)) == [FIRST]
     assert "NameBypassesWaypoint" in exporter.codes(PLACE)
 
 
 @pytest.mark.provokes("PeerNamesBypassWaypoint")
 def test_callers_cannot_go_around_the_waypoint_of_their_own_cluster():
     importer = linked(east(waypoint(), headless(GLOBAL | USES)), west(headless(annotations=ASKS), member(0)))
-    assert narrow(importer) == []
+    assert per_pod(importer) == []
     assert "PeerNamesBypassWaypoint" in importer.codes(PLACE)
     importer.apply([headless()])
-    assert narrow(importer) == [FIRST, OF_WEST]
+    assert per_pod(importer) == [FIRST, OF_WEST]
 
 
 @pytest.mark.provokes("HostIsGlobalName")
@@ -206,7 +206,7 @@ def test_a_service_entry_of_another_namespace_cannot_take_the_name(key):
 def test_a_takeover_concerns_only_the_whole_service():
     namespace = put("Namespace", kube_objects.namespace("shop", {"solo.io/service-scope": "global-only"}))
     importer = linked(east(namespace), west(headless(annotations=ASKS), member(0)))
-    assert narrow(importer) == [FIRST, OF_WEST]
+    assert per_pod(importer) == [FIRST, OF_WEST]
     assert importer.diagnostics == {}
 
 
@@ -218,7 +218,7 @@ def test_a_service_entry_can_ask_for_the_name_of_its_cluster():
         "workloadSelector": {"labels": {"app": "db"}},
     }
     exporter = west(manifest("ServiceEntry", "db", spec, labels=GLOBAL, annotations=ASKS), member(0))
-    assert narrow(linked(east(), exporter)) == [OF_WEST]
+    assert per_pod(linked(east(), exporter)) == [OF_WEST]
     assert behind_gateway(exporter, OF_WEST) == ["10.5.0.1"]
 
 
@@ -227,7 +227,7 @@ def test_a_service_export_adds_the_standards_name_for_pods_only():
     exporter = west(*objects, headless({}, annotations=ASKS), member(0), mode=RunMode.STANDALONE)
     standard = "shop/db-0.west.db.shop.svc.clusterset.local"
     for cluster in (exporter, near(exporter), linked(east(), exporter)):
-        assert narrow(cluster) == [FIRST, standard, OF_WEST]
+        assert per_pod(cluster) == [FIRST, standard, OF_WEST]
         assert cluster.workloads_of(standard) == cluster.workloads_of(FIRST) != []
     assert behind_gateway(exporter, standard) == ["10.5.0.1"]
     assert [key for key in exporter.generated if key.startswith("ServiceImport")] == ["ServiceImport/shop/db"]
@@ -237,7 +237,7 @@ def test_a_service_export_adds_the_standards_name_for_pods_only():
 @pytest.mark.parametrize(
     ("weights", "own_share"), [("east=1,west=0", 1), ("east=0,west=1", 0), ("east=3,west=1", 0.75)]
 )
-def test_steering_does_not_apply_to_narrow_names(network, weights, own_share):
+def test_steering_does_not_apply_to_per_pod_names(network, weights, own_share):
     """No Pod is ready, so the shares also show that steering counts the published ones."""
     steered = {"peering.peerd.io/weights": weights}
     db = headless(annotations=ASKS | steered, publishNotReadyAddresses=True)
@@ -295,6 +295,6 @@ def test_istiod_gives_each_name_only_its_own_endpoints():
 def test_what_istiod_cannot_select_is_told_on_the_service(target, code, made):
     db = headless(annotations=ASKS, ports=[{"port": 80, "targetPort": target}])
     exporter = west(SAFE, db, member(0), member(1, labels={}), mode=RunMode.ADDON)
-    assert narrow(exporter) == ([FIRST, SECOND, OF_WEST] if made else [FIRST])
+    assert per_pod(exporter) == ([FIRST, SECOND, OF_WEST] if made else [FIRST])
     (problem,) = [each for each in exporter.problems(PLACE) if each.code != "NoTargetPort"]
     assert problem == Reported(code, "west.db.shop.mesh.internal and 1 more")

@@ -102,7 +102,7 @@ class Rate:
         self._next = 0.0
         self._queue = asyncio.Lock()
 
-    async def turn(self) -> float:
+    async def acquire(self) -> float:
         """Wait for the caller's turn, and return the time."""
         arrived = self._clock.monotonic()
         async with self._queue:
@@ -133,9 +133,9 @@ class DirectChecks:
         self._after_failure = TokenBucket(_WHOLE_RATE, PROBES.value, clock.monotonic())
         self._paths: Counter[float] = Counter()  # how many are checked, by the seconds between two checks
 
-    async def turn(self) -> None:
+    async def acquire(self) -> None:
         """Wait until a single further check may begin."""
-        await self._rate.turn()
+        await self._rate.acquire()
 
     async def repeat(
         self,
@@ -155,7 +155,7 @@ class DirectChecks:
         proven_at = 0.0
         try:
             while True:
-                began = await self._rate.turn()
+                began = await self._rate.acquire()
                 paths = self._paths[seconds]
                 in_part = paths > few
                 failure = await ask(in_part=in_part)

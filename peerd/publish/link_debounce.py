@@ -25,7 +25,7 @@ _UNSTABLE = frozenset(
 )
 
 
-class LinkHolds:
+class LinkDebounce:
     """Decides when a changed condition is shown. *peer* returns a link's connection. Times are monotonic."""
 
     def __init__(self, peer: Callable[[ObjectKey], PeerFacts | None]) -> None:

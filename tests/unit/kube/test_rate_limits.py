@@ -2,7 +2,7 @@
 
 import asyncio
 
-from peerd.kube.pace import ObjectLimits, keep_working
+from peerd.kube.rate_limits import ObjectLimits, keep_working
 
 
 def test_an_object_may_be_written_in_a_burst_and_then_at_a_rate():
