@@ -179,6 +179,7 @@ class Edit:
     after: Sequence[Tree]
     reaches: str = "standalone addon"
     in_peers: bool = False
+    repeats: int = 7
 
 
 def edits(pins: Sequence[str]) -> dict[str, Edit]:
@@ -216,7 +217,7 @@ def edits(pins: Sequence[str]) -> dict[str, Edit]:
         "peers-last-pod": Edit(*readiness(single), in_peers=True),
         "peers-global-label": Edit([new.service()], [App(NEW, shared=False).service()], in_peers=True),
         "drained-link": Edit([link(0, pins[0])], [link(0, pins[0], **{"solo.io/draining-weight": "100"})]),
-        "new-link": Edit([], [link(len(pins) - 1, pins[-1])]),
+        "new-link": Edit([], [link(len(pins) - 1, pins[-1])], repeats=2),  # the Secret's writes have a limit
     }
 
 

@@ -37,7 +37,7 @@ from tests.support.waiting import until
 
 FACTOR, READ_BAR, EDIT_BAR = 10, 12, 3
 _HERE, _COMPARED_SERVICES = Path(__file__).parents[1], 500
-_READS, _EDITS = 3, 7
+_READS = 3
 _QUIET_SECONDS, _QUIET_SHARE = 0.02, 0.25
 _APP = shapes.EDITED[shapes.PLAIN]
 _CALLER = shapes.EDITED[shapes.SINGLE].pod(0)["metadata"]["name"]
@@ -141,10 +141,10 @@ class Bench:
         return Cost(own.cpu + watch.read().cpu, own.wall, own.mib)
 
     async def _there_and_back(self, name: str, edit: shapes.Edit) -> Cost:
-        """Return the mean of an edit and its reversal. Probes add to some runs, so the second best counts."""
+        """Return the mean of an edit and its reversal. Probes add to some runs, so take the quartile."""
         ways = (edit, replace(edit, before=edit.after, after=edit.before))
-        runs = [await self._edit(name, way) for way in ways * _EDITS]
-        return _median([sorted(runs[first::2])[1] for first in (0, 1)])
+        runs = [await self._edit(name, way) for way in ways * edit.repeats]
+        return _median([sorted(runs[first::2])[edit.repeats // 4] for first in (0, 1)])
 
     async def _edit(self, name: str, edit: shapes.Edit) -> Cost:
         """Make one edit. The time on the clock ends with peerd's last response, if the edit causes one."""
