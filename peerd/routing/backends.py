@@ -1,7 +1,7 @@
 """Describes each peer's service as a `Backend` for each of its hostnames: the facts that `shares` needs.
 
 Nothing here compares two clusters. A new reason to close a peer goes into `_verdict`, and a new reason why
-calls would fail there into dangers.py.
+calls would fail there into dangers.py. peerd/addon/routing/backends.py has those of istiod's proxies.
 """
 
 from collections.abc import Iterator

@@ -1,1 +1,1 @@
-"""Tells where calls go, and warns where that differs from what users asked for. Nothing here moves a call."""
+"""Decides what users are told: whether calls work, where they go, and why. Nothing here moves a call."""

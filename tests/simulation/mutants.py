@@ -22,7 +22,8 @@ AREAS = {
     ),
     "routing": (
         "routing/*.py", "addon/routing/*.py", "addon/reports/*.py", "standalone/hop_routes.py",
-        "standalone/nearest_clusters.py", "status/*name*.py", "status/call_status.py", "status/left_out*.py",
+        "standalone/nearest_clusters.py", "standalone/ports.py", "standalone/routing.py", "status/*name*.py",
+        "status/call_status.py", "status/left_out*.py",
     ),
     "shares": ("addon/subsets/*.py", "addon/local_weights/*.py"),
     "mirrors": ("addon/mirrors/*.py",),

@@ -1,7 +1,7 @@
 """Generates the ServiceEntries and WorkloadEntries through which istiod serves global names.
 
 istiod does not know a hostname such as `reviews.shop.mesh.internal`, and gives a ServiceEntry no endpoints
-from other clusters. So peerd writes a ServiceEntry for the hostname (service_entries.py, placement.py), and
+from other clusters. So peerd writes a ServiceEntry for the hostname (service_entries.py), and
 WorkloadEntries for the peers' endpoints (workload_entries.py, with input from peer_entries.py,
 remote_sidecars.py and istiod_weights.py). ztunnels reach other networks over a *synthetic waypoint*: a
 waypoint that has no proxy (synthetic_waypoints.py). A mixed name's synthetic waypoint also leads to the local

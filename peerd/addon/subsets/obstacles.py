@@ -106,7 +106,7 @@ class SubsetObstacles:
         return list(filter(self._skips_waypoint, routes))
 
     def waypoint_way(self, peer: PeerAssignment) -> WaypointWay:
-        """Return the way that a peer announces for our Envoys without a grant (exports/subset_ways.py)."""
+        """Return the way that a peer announces for our Envoys without a grant (waypoints/subset_ways.py)."""
         name, imported = self._name, peer.facts.imported
         ways, is_alias = imported.service.protection.subset_ways, self._host in imported.aliases
         for_all = not name.has_waypoint or not imported.grants_waypoint_of(name.cluster) or is_alias
