@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test quick test-newest test-release test-browser test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real smoke gate gate-standalone kind-up kind-down game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
+.PHONY: help install demo test quick test-newest test-release test-browser test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real smoke gate gate-standalone kind-up kind-down game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields wording docs pictures bench lock release clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -240,6 +240,9 @@ manifests: $(STAMP) helm  ## copy roles and CRDs into the chart, and render mani
 fields: $(STAMP)  ## names and types of objects' fields, from an API server of the newest version that tests use
 	@$(PYTHON) -m tests.support.go_build apiserver
 	$(BIN)/python manifests/fields.py
+
+wording: $(STAMP)  ## rewrite tests/wording after you have reworded a command's message
+	$(BIN)/python -m tests.support.wording
 
 docs: $(STAMP)  ## write the manual's generated pages, and build it as a site in build/site
 	$(BIN)/python docs/generate.py

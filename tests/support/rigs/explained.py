@@ -18,6 +18,7 @@ from peerd.explain.served import collect
 from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.changes import IstiodChange, TrustChange
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import ListedDomain, Root, Trust
 from peerd.model.generated import GeneratedServiceEntry, IstiodFlags
 from peerd.model.kube.attached import ATTACHED_KINDS
@@ -204,3 +205,15 @@ def outcome(explanation):
     assert all(each.code for each in explanation.steps if each.result in {"failed", "suspect"})
     step = explanation.decisive
     return "works" if step is None else f"{step.result} {step.kind} {step.cluster}"
+
+
+def cause(explanation):
+    """Return the problem that decides the call, for a comparison with `Reported`."""
+    step = explanation.decisive
+    return Diagnostic("", "", step.text, step.fix, code=step.code)
+
+
+def answered_in(explanation):
+    """Return the clusters that answer a call, which must work."""
+    assert outcome(explanation) == "works", explanation.verdict
+    return {step.cluster for step in explanation.steps if step.kind == "pods"}

@@ -28,6 +28,7 @@ from tests.support.rigs.clusters import config_map, gone, put
 from tests.support.rigs.explained import Mesh
 from tests.support.rigs.hop import ISSUER, hop_of_addon
 from tests.support.rigs.subsets import SubsetGateway
+from tests.support.wording import says
 
 PLAIN = service("reviews", BY_RULE, ports=[HTTP])
 OURS = pod("ours", "reviews", "10.0.5.1", ports={"http": 8080})
@@ -94,7 +95,7 @@ def test_a_subset_is_followed_into_the_waypoint_whose_route_chooses_the_version(
     SubsetGateway(east)
     east.info = replace(east.info, trust=trust)
     steps = mesh.explain(ORDINARY).steps
-    assert any("waypoint of west, whose route chooses the version" in step.text for step in steps)
+    assert any(says(step.text, "explain.peer-chooses-version", "west") for step in steps)
     assert ("policy", "west") in {(step.kind, step.cluster) for step in steps}
 
 
@@ -169,9 +170,9 @@ def test_it_gives_the_shares_of_weighted_pods(weights, west):
 def test_it_says_if_istiod_has_not_taken_the_mirror(host):
     mesh = mesh_of([PLAIN])
     mesh.clusters["east"].apply([MirrorSyncChange({})])
-    assert "istiod does not use" in mesh.explain(host).verdict
+    assert says(mesh.explain(host).verdict, "explain.mirror-not-taken")
     mesh.clusters["east"].apply([MirrorSyncChange({"west": False})])
-    assert any("from some proxies" in step.text for step in mesh.explain(host).steps)
+    assert any(says(step.text, "explain.mirror-partly-taken") for step in mesh.explain(host).steps)
 
 
 @pytest.mark.provokes("GatewayRefusesWaypoint")
@@ -206,18 +207,18 @@ def test_it_says_whether_a_waypoint_takes_the_local_hop():
         (found,) = (step.text for step in mesh.explain(ORDINARY).steps if "enters at" in step.text)
         return found
 
-    assert "takes the local hop" in text(*hop_of_addon(), TrustChange(trust, ISSUER))
+    assert says(text(*hop_of_addon(), TrustChange(trust, ISSUER)), "explain.takes-hop")
     rule = put("DestinationRule", kube_object("DestinationRule", "outliers", "shop", spec=spec))
-    assert "no local hop, because DestinationRule shop/outliers" in text(rule)
-    assert "goes directly" in text(gone("Service", "istio-system", "own-hop"))
+    assert says(text(rule), "explain.no-hop", "DestinationRule shop/outliers")
+    assert says(text(gone("Service", "istio-system", "own-hop")), "explain.goes-directly")
 
 
 def test_the_name_of_a_peers_pod_on_our_network_depends_on_the_caller():
     headless = service("reviews", BY_RULE, ports=[HTTP], clusterIP="None")
     mesh = mesh_of([headless], [headless], networks={"west": "east"})
     step = mesh.explain(f"{SERVER['metadata']['name']}.{ORDINARY}").steps[-1]
-    assert "is a Pod in west. Sidecars resolve this name" in step.text
-    assert "has no ready Pod of that name" in mesh.explain(f"other.{ORDINARY}").steps[-1].text
+    assert says(step.text, "explain.pod-of-peer", "west")
+    assert says(mesh.explain(f"other.{ORDINARY}").steps[-1].text, "explain.no-such-pod")
 
 
 def test_a_mesh_configuration_without_scope_rules_is_the_verdict():

@@ -8,6 +8,7 @@ from peerd.model.mode import RunMode
 from tests.support.builders.kube_objects import HTTP, namespace, pod, service
 from tests.support.rigs.addon import BY_RULE, ORDINARY
 from tests.support.rigs.explained import CLIENT, GLOBAL, NAME, SCOPE, Mesh, server
+from tests.support.wording import says
 
 anybody = pytest.mark.parametrize("developer", [False, True], ids=["operator", "developer"])
 
@@ -67,15 +68,17 @@ def test_a_mistyped_host_is_not_blamed_on_a_label(host, words, contexts, develop
 
 def test_a_mistyped_cluster_is_not_blamed_on_an_annotation():
     mesh = mesh_of(None, BY_RULE, annotations={"peering.peerd.io/cluster-names": "true"})
-    assert "no cluster wets is known" in mesh.explain(f"wets.{NAME}").verdict
+    assert says(mesh.explain(f"wets.{NAME}").verdict, "explain.no-such-cluster", "wets")
 
 
 def test_without_global_names_a_labelled_service_needs_only_another_name():
     verdict = mesh_of(BY_RULE, BY_RULE, without_names=["east"]).explain(NAME).verdict
-    assert verdict.endswith("names off; call the ordinary name of the Service.")
+    assert says(verdict, "explain.names-off")
 
 
 def test_a_namespace_that_cannot_be_read_may_have_its_label():
     ambient = namespace("shop", {"istio.io/dataplane-mode": "ambient"})
     mesh = Mesh(east=[ambient, pod("client", "client", "10.0.0.1", ambient=False)])
-    assert "check that namespace shop has" in mesh.explain(NAME, developer=True, hidden=["Namespace"]).verdict
+    assert says(
+        mesh.explain(NAME, developer=True, hidden=["Namespace"]).verdict, "explain.label-unread", "shop"
+    )

@@ -12,6 +12,7 @@ from tests.support.builders.attached import ORDINARY, route, to, waypoint
 from tests.support.builders.kube_objects import HTTP, pod, service
 from tests.support.rigs.addon import BY_RULE, GUARDED
 from tests.support.rigs.explained import CLIENT, Mesh, outcome
+from tests.support.wording import says
 
 WEST = ObjectKey("istio-system", "west")
 FIGURES = "(round trip 30 ms, loss 36%)"
@@ -35,7 +36,7 @@ def lossy(east, west, *, fails_over=True):
 def test_a_call_that_stays_on_a_lossy_path_may_fail_and_is_followed_to_its_pods(developer, fails_over):
     explanation = lossy(served(1), served(3), fails_over=fails_over).explain(ORDINARY, developer=developer)
     assert explanation.fails
-    assert explanation.verdict.startswith("Some calls are slow or fail, because the path to west")
+    assert says(explanation.verdict, "explain.lossy", "west")
     assert (FIGURES in explanation.verdict) != developer
     assert {step.cluster for step in explanation.steps if step.kind == "pods"} == {"east", "west"}
 

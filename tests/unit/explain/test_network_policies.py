@@ -16,7 +16,8 @@ from peerd.operate.check.problems import finding_of
 from peerd.status.service_conditions import REACHABLE, ROUTED, service_conditions
 from tests.support.builders.kube_objects import kube_object, namespace, pod, service
 from tests.support.rigs.clusters import put
-from tests.support.rigs.explained import CLIENT, Mesh, changed, outcome, server
+from tests.support.rigs.explained import CLIENT, Mesh, answered_in, changed, outcome, server
+from tests.support.wording import says
 
 DOCS = Path(__file__).parents[3] / "docs"
 NAME, SYSTEM = "reviews.shop:80", "istio-system"
@@ -167,13 +168,13 @@ def test_a_developer_is_told_too(east, west):
 def test_calls_that_worked_before_the_label_stay_in_their_cluster():
     mesh = mesh_of([OWN_POD, CLUSTER_OUT])
     explanation = mesh.explain(NAME)
-    assert explanation.verdict == "The call works, and is answered in east."
+    assert answered_in(explanation) == {"east"}
     routed = status(mesh, "east", ROUTED)
     assert routed.status == "True"
-    assert "go to this cluster; west is closed to all known callers by a NetworkPolicy" in routed.message
+    assert says(routed.message, "explain.closed-by-policy", "west")
     (warning,) = (step for step in explanation.steps if step.manifest)
     opened = mesh_of([OWN_POD, CLUSTER_OUT, yaml.safe_load(warning.manifest)])
-    assert opened.explain(NAME).verdict == "The call works, and is answered in east, west."
+    assert answered_in(opened.explain(NAME)) == {"east", "west"}
 
 
 def test_a_pod_that_may_not_call_the_service_here_is_no_caller():
@@ -197,8 +198,8 @@ def test_an_ingress_of_another_namespace_is_reported_but_moves_no_calls():
             wall("Egress", where="edge"),
         ]
     )
-    assert "edge/egress drops connections from edge/door" in status(mesh, "east", ROUTED).message
-    assert mesh.explain(NAME).verdict == "The call works, and is answered in east, west."
+    assert says(status(mesh, "east", ROUTED).message, "explain.policy-drops", "edge/egress", "edge/door")
+    assert answered_in(mesh.explain(NAME)) == {"east", "west"}
 
 
 def test_peers_are_asked_to_probe_a_service_that_a_policy_closes():
@@ -219,7 +220,7 @@ def test_on_a_flat_network_selectors_do_not_match_the_pods_of_a_peer():
 def test_rules_that_cannot_be_read_are_named():
     explanation = mesh_of().explain(NAME, other_policies=("CiliumNetworkPolicies",))
     assert not explanation.fails
-    assert "the CiliumNetworkPolicies of east were not checked" in explanation.verdict
+    assert says(explanation.verdict, "explain.policies-unread", "CiliumNetworkPolicies", "east")
 
 
 def test_the_policies_of_the_manual_open_a_cluster_that_denies_everything():

@@ -6,15 +6,30 @@ import pytest
 
 from peerd.explain import report
 from peerd.explain.facts import Call, LinkStatus, PodPort, Served
+from peerd.explain.steps import Result
 from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.changes import ProbeChange
 from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
-from peerd.model.routing import Health, Probed, ProbedAddress
+from peerd.model.routing import Health, Probed, ProbedAddress, Reason
 from tests.support.builders.kube_objects import kube_object, namespace, pod, service
-from tests.support.rigs.explained import CLIENT, GLOBAL, NAME, SCOPE, Mesh, changed, in_west, outcome, server
+from tests.support.reported import Reported
+from tests.support.rigs.explained import (
+    CLIENT,
+    GLOBAL,
+    NAME,
+    SCOPE,
+    Mesh,
+    answered_in,
+    cause,
+    changed,
+    in_west,
+    outcome,
+    server,
+)
+from tests.support.wording import says
 
 PRINCIPAL = "cluster.local/ns/shop/sa/client"
 REVIEWS = service("reviews", GLOBAL)
@@ -158,7 +173,7 @@ HEALTHY = {
 @pytest.mark.provokes("CalledPodOutsideMesh")
 def test_a_healthy_variant_works(objects):
     mesh = in_west(*objects)
-    assert mesh.explain(NAME).verdict == "The call works, and is answered in west."
+    assert answered_in(mesh.explain(NAME)) == {"west"}
     assert not mesh.explain(NAME, developer=True, hidden=["Namespace"]).fails
     assert outcome(mesh.explain(NAME, developer=True, hidden=["ServiceEntry"])) == "unknown name east"
 
@@ -188,7 +203,7 @@ def test_the_name_of_one_cluster_or_pod_is_explained(objects, front, words, deve
 def test_the_name_of_a_pod_fails_with_that_pod_even_if_others_are_ready():
     other = changed(server("reviews-1", "10.1.0.2"), "spec", hostname="reviews-1", subdomain="reviews")
     mesh = in_west(service("reviews", GLOBAL, clusterIP="None"), other, MEMBER)
-    assert "reviews-0 fails its readiness check" in mesh.explain(f"reviews-0.west.{NAME}").verdict
+    assert says(mesh.explain(f"reviews-0.west.{NAME}").verdict, "explain.pod-unready", "reviews-0")
     assert outcome(mesh.explain(f"reviews-1.west.{NAME}")) == "works"
 
 
@@ -197,7 +212,7 @@ def test_a_name_that_is_withdrawn_while_the_link_is_down_fails_at_the_gateway():
     mesh = in_west(REVIEWS, server())
     chosen = service("reviews", GLOBAL, annotations={EXPORT_TO.name: "north"})
     mesh.clusters["west"] = in_west(chosen, server()).clusters["west"]
-    assert "west does not let east call" in mesh.explain(NAME).verdict
+    assert cause(mesh.explain(NAME)) == Reported("ClusterNotAdmitted", "west", "east")
 
 
 def test_a_cluster_that_no_longer_lets_us_import_refuses_our_calls():
@@ -212,12 +227,20 @@ def test_with_a_trust_domain_for_each_cluster_policies_see_the_callers_own():
         return Mesh(trusted=trusted, east=[CLIENT, REVIEWS], west=west).explain(NAME, **options).verdict
 
     assert "works" in verdict(["east", "west"], "east/ns/shop/sa/client")
-    assert "allows east/ns/shop/sa/client on port 8080" in verdict(
-        ["east", "west"], "north/ns/shop/sa/client"
+    assert says(
+        verdict(["east", "west"], "north/ns/shop/sa/client"),
+        "explain.not-allowed",
+        "east/ns/shop/sa/client",
+        8080,
     )
-    assert "at the gateway in west" in verdict(["west"], "east/ns/shop/sa/client")
-    assert "west does not list east" in verdict(["west"], "east/ns/shop/sa/client", contexts=False)
-    assert "not listed on both sides" in verdict(["west"], "east/ns/shop/sa/client", developer=True)
+    assert says(verdict(["west"], "east/ns/shop/sa/client"), "explain.fails-at", "gateway", "west")
+    assert says(
+        verdict(["west"], "east/ns/shop/sa/client", contexts=False),
+        "explain.domain-not-listed",
+        "west",
+        "east",
+    )
+    assert says(verdict(["west"], "east/ns/shop/sa/client", developer=True), "explain.domain-one-sided")
 
 
 def test_names_in_the_domain_of_a_segment_are_global_names():
@@ -231,7 +254,7 @@ def test_without_contexts_knowledge_ends_at_the_gateway():
     assert (outcome(explanation), explanation.fails) == ("unknown pods west", False)
     assert "--contexts east,west" in explanation.verdict
     empty = in_west(REVIEWS, east=[REVIEWS]).explain(NAME, contexts=False)
-    assert "west offers no ready endpoint" in empty.verdict
+    assert cause(empty) == Reported("NoUsableEndpoint", "west", "80")
 
 
 def test_what_cannot_be_judged_is_named_and_not_guessed():
@@ -240,7 +263,7 @@ def test_what_cannot_be_judged_is_named_and_not_guessed():
     accepted = service("reviews", GLOBAL, annotations={"peering.peerd.io/policy-gaps": "allow"})
     explanation = in_west(server(), accepted, by_address).explain(NAME)
     assert outcome(explanation) == "unknown policy west"
-    assert "that of west's gateway" in explanation.verdict
+    assert says(explanation.verdict, "explain.address-of-gateway", "west")
 
 
 @pytest.mark.parametrize(
@@ -256,7 +279,7 @@ def test_a_missing_waypoint_is_a_warning(objects, words):
 @pytest.mark.provokes("WaypointReplaced")
 def test_a_dead_waypoint_of_ours_is_replaced_by_that_of_another_cluster():
     mesh = in_west(GUARDED, server(), *waypoint(), east=[GUARDED, server(), *waypoint(ready=False)])
-    assert mesh.explain(NAME).verdict == "The call works, and is answered in west."
+    assert answered_in(mesh.explain(NAME)) == {"west"}
     assert not mesh.explain(NAME, developer=True).fails
 
 
@@ -327,7 +350,7 @@ def test_pods_that_do_not_answer_behind_a_working_gateway_fail_the_call():
     probed = Probed(services={"shop/reviews": Health.FAILING})
     mesh.clusters["east"].apply([ProbeChange(ObjectKey("istio-system", "west"), probed)])
     assert outcome(mesh.explain(NAME)) == "failed gateway west"
-    assert "no Pod behind its gateway" in mesh.explain(NAME).verdict
+    assert cause(mesh.explain(NAME)) == Reported("NoPathToCluster", "west", Reason.WORKLOADS_UNREACHABLE.text)
 
 
 def block(mesh, cluster, address):
@@ -353,15 +376,15 @@ def test_a_gateway_that_does_not_answer_fails_the_call_only_if_no_other_cluster_
 def test_a_port_that_the_other_cluster_lacks_fails_at_its_gateway():
     older = service("reviews", GLOBAL, ports=(80, 81), created="2020-01-01T00:00:00Z")
     mesh = in_west(service("reviews", GLOBAL, created="2021-01-01T00:00:00Z"), server(), east=[older])
-    assert "Service in west has no port 81" in mesh.explain(f"{NAME}:81", contexts=False).verdict
+    assert cause(mesh.explain(f"{NAME}:81", contexts=False)) == Reported("ClusterLacksPort", "west", "81")
 
 
 def test_a_link_that_is_down_explains_a_missing_name():
     mesh = in_west()
     mesh.clusters["west"] = in_west(REVIEWS, server()).clusters["west"]
     mesh.links["west"] = LinkStatus("istio-system/west", "west", "refused", "wrong root")
-    assert "which exports it, is refused (wrong root)" in mesh.explain(NAME).verdict
-    assert "the link to west is down" in mesh.explain(NAME, contexts=False).verdict
+    assert says(mesh.explain(NAME).verdict, "explain.exporter-refused", "wrong root")
+    assert says(mesh.explain(NAME, contexts=False).verdict, "explain.link-down", "west")
     mesh.links.clear()
     assert "peerd multicluster link --from east --to west" in mesh.explain(NAME).verdict
 
@@ -369,19 +392,19 @@ def test_a_link_that_is_down_explains_a_missing_name():
 def test_a_developer_is_told_what_is_hidden():
     mesh = Mesh(east=[CLIENT, REVIEWS, server(), policy(action="ALLOW", where="istio-system")])
     assert outcome(mesh.explain("reviews")) == "failed policy east"
-    assert "policies for the whole mesh" in mesh.explain("reviews", developer=True).verdict
+    assert says(mesh.explain("reviews", developer=True).verdict, "explain.mesh-policies-hidden")
     hidden = mesh.explain("reviews", developer=True, hidden=["AuthorizationPolicy"])
-    assert "AuthorizationPolicies of namespace shop" in hidden.verdict
+    assert says(hidden.verdict, "explain.policies-hidden", "shop")
     only_services = in_west(REVIEWS, server(), east=[REVIEWS]).explain(
         NAME, "", developer=True, hidden=["Pod"]
     )
-    assert "may not list the kind Pod" in only_services.verdict
+    assert says(only_services.verdict, "explain.kind-hidden", "Pod")
     assert outcome(mesh.explain("vault.bank.mesh.internal", developer=True)) == "unknown name east"
 
 
 def test_a_developer_does_not_know_the_trust_domain():
     mesh = in_west(REVIEWS, server(), policy(source(principals=["east/ns/shop/sa/client"])), east=[REVIEWS])
-    assert "only in some trust domains" in mesh.explain(NAME, developer=True).verdict
+    assert says(mesh.explain(NAME, developer=True).verdict, "explain.domain-unknown")
     denied = in_west(REVIEWS, server(), policy(source(principals=[PRINCIPAL]), action="DENY"))
     assert outcome(denied.explain(NAME, developer=True)) == "suspect policy west"
 
@@ -391,8 +414,9 @@ def test_the_report_of_a_call_that_fails_in_one_of_two_clusters():
     mesh = Mesh(east=[CLIENT], west=[REVIEWS, *three], north=[REVIEWS, server(), policy()])
     explanation = mesh.explain(NAME)
     lines = list(report.text(explanation))
-    assert "OK       clusters  east   north gets 25%, west gets 75%" in lines
-    assert lines[-1].startswith("About 25% of the calls fail at the policy in north: no rule of")
+    assert says("\n".join(lines), "explain.shares", "north", "25%", "west", "75%")
+    assert cause(explanation) == Reported("PolicyDoesNotAllow", "shop/rules")
+    assert says(lines[-1], "explain.some-fail", "25%", "policy", "north")
     tree = report.tree(explanation)
     assert (tree["success"], tree["cause"]["hop"], tree["cause"]["share"]) == (False, "policy", 0.25)
 
@@ -426,10 +450,15 @@ def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
 
     assert clusters(explained("east=90,west=10")) == {"east": (90, "serving"), "west": (10, "serving")}
     deny = policy(source(namespaces=["shop"]), action="DENY", selector={"matchLabels": {"app": "reviews"}})
-    assert explained("east=90,west=10", deny).verdict.startswith("About 90% of the calls fail")
+    denied = explained("east=90,west=10", deny)
+    assert (cause(denied), denied.share(Result.FAILED)) == (
+        Reported("PolicyDenies"),
+        pytest.approx(0.9, abs=0.005),
+    )
     moved = explained("east=0,west=100", deny)
     assert clusters(moved) == {"east": (0, "no-weight"), "west": (100, "serving")}
-    assert moved.verdict == "The call works, and is answered in west."
+    assert answered_in(moved) == {"west"}
+    assert says(moved.verdict, "explain.works", "west")
     assert {step.cluster for step in explained("east=90,west=10", developer=True).steps} >= {"east", "west"}
 
 

@@ -13,6 +13,7 @@ from peerd.model.keys import ISSUER
 from peerd.operate.trees import annotation
 from peerd.status.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
 from tests.support.fakes.running_istio import Meshes, make_cluster_ca, recorded, root, secret, tree_of
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, refusal, succeed
 
 ASKING = JOIN.replace("east,west", "east")
@@ -62,7 +63,7 @@ def test_every_command_refuses_a_card_that_takes_what_is_not_its_own(meshes):
             assert words in refusal(meshes, command + peer(tree))
     for command in WRITING:
         assert "another name" in refusal(meshes, command + peer(west | {"cluster": "North"}))
-    assert "the card has none" in refusal(meshes, ASKING + peer(west | {"cluster": "north", "uid": ""}))
+    assert says(refusal(meshes, ASKING + peer(west | {"cluster": "north", "uid": ""})), "join.card-lacks-uid")
     assert "--replace north" in refusal(meshes, LINK + peer(north | {"network": ""}))
 
 
@@ -95,4 +96,4 @@ def test_a_card_with_the_pinned_ca_moves_only_a_link_that_is_down(meshes):
     for status in (conditions, [*conditions[:2], lossy]):
         east.api.put(link | {"status": {"conditions": status}})
         assert "address from 198.51.100.1" in refusal(meshes, LINK + peer(card("north")))
-        assert "nothing to do" in succeed(meshes, ASKING + peer(card("north")))
+        assert says(succeed(meshes, ASKING + peer(card("north"))), "join.nothing-to-do")

@@ -10,6 +10,8 @@ from peerd.operate.check.calls import calls
 from peerd.operate.check.catalogue import Check
 from peerd.status.call_status import status_of
 from tests.support.builders.checked_facts import cluster, mesh, one, problems, replica
+from tests.support.reported import Reported
+from tests.support.wording import says
 
 STANDBY = ClusterShare("south", "istio-system/south", CallShare(Reason.FARTHER))
 
@@ -38,15 +40,17 @@ def test_without_affected_names_nothing_is_reported():
 @pytest.mark.provokes("CallsAvoidCluster")
 def test_moved_calls_are_a_warning_even_if_only_one_replica_moves_them():
     _, finding = one(lines([], [name("a", ("west",), north(0), STANDBY)]))
-    assert (finding.severity, finding.message) == (Level.WARNING, "calls to a.shop.mesh.internal avoid north")
-    assert (finding.reason, finding.works) == ("north does not answer probes", "the calls, which go to west")
+    assert finding == Reported("CallsAvoidCluster", "a.shop.mesh.internal", "north")
+    assert finding.severity is Level.WARNING
+    assert finding.reason == f"north {Reason.UNREACHABLE.text}"
+    assert says(finding.works, "check.calls-moved", "west")
 
 
 @pytest.mark.provokes("CallsHaveNoPath")
 def test_names_without_another_path_are_an_error():
     _, finding = one(lines([name(f"s{number}", ("north",), north(100)) for number in range(7)]))
     assert (finding.severity, finding.object) == (Level.ERROR, "Gateway/istio-system/north")
-    assert finding.message.endswith("s4.shop.mesh.internal and 2 more have no path that works")
+    assert finding == Reported("CallsHaveNoPath", "s4.shop.mesh.internal and 2 more")
     assert len(finding.details) == 7
 
 

@@ -22,6 +22,8 @@ from tests.support.builders.checked_facts import (
     replica,
 )
 from tests.support.builders.page_facts import snapshot, stream
+from tests.support.reported import Reported
+from tests.support.wording import says
 
 
 def lines(check, here):
@@ -99,7 +101,7 @@ def test_next_to_an_istiod_only_a_namespace_in_ambient_needs_a_ztunnel(labels, e
 @pytest.mark.provokes("NoPods", "NodesWithoutPod")
 def test_a_program_without_pods_and_a_node_without_a_pod_are_errors():
     line, problem = one(lines(components.pods, cluster("east", ztunnel_pods=())))
-    assert (line.part, problem.fix) == ("(ztunnel)", "install Istio's chart ztunnel")
+    assert (line.part, problem) == ("(ztunnel)", Reported("NoPods", "chart ztunnel"))
     daemons = (
         {
             "metadata": metadata("ztunnel"),
@@ -108,10 +110,8 @@ def test_a_program_without_pods_and_a_node_without_a_pod_are_errors():
         },
     )
     _, problem = one(lines(components.pods, cluster("east", daemon_sets=daemons)))
-    assert (problem.message, problem.object) == (
-        "1 Nodes have no Pod of ztunnel",
-        "DaemonSet/istio-system/ztunnel",
-    )
+    assert problem == Reported("NodesWithoutPod", "1 ", "ztunnel")
+    assert problem.object == "DaemonSet/istio-system/ztunnel"
 
 
 def test_a_gateway_that_runs_elsewhere_has_no_pods():
@@ -125,7 +125,8 @@ def test_an_unschedulable_pod_is_reported_with_the_reason():
     unscheduled = condition("PodScheduled", "False", "0/3 nodes are available")
     tree = pod("peerd-0", ready=False, conditions=[unscheduled])
     _, problem = one(lines(components.pods, cluster("east", peerd_pods=(tree,))))
-    assert problem.reason == "it has no node: 0/3 nodes are available"
+    assert problem == Reported("PodNotReady", "peerd-0")
+    assert says(problem.reason, "check.unscheduled", unscheduled["message"])
 
 
 @pytest.mark.parametrize(
@@ -154,7 +155,6 @@ def test_the_features_that_connected_ztunnels_lack_are_named():
     ]
     _, line = lines(components.versions, cluster("east", replicas=(replica("east", syncz=rows),)))
     assert line.level is Level.INFO
-    assert [each.message for each in line.findings] == [
-        "a ztunnel without a version may lack visibility, canonical, dry_run, service_accounts (vm)",
-        "ztunnel 1.30.3 lacks visibility, weighted_waypoints (a and 1 more)",
-    ]
+    unknown, old = (each.message for each in line.findings)
+    assert says(unknown, "check.ztunnel-may-lack", "visibility, canonical, dry_run, service_accounts", "vm")
+    assert says(old, "check.ztunnel-lacks", "1.30.3", "visibility, weighted_waypoints", "a", 1)

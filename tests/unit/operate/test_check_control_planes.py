@@ -16,6 +16,7 @@ from tests.support.builders.checked_facts import (
     problems,
     replica,
 )
+from tests.support.reported import Reported
 
 REFUSED = {
     "code": "PermissionMissing",
@@ -119,7 +120,8 @@ def test_leftovers_are_warnings_with_the_command_that_deletes_them():
         == []
     )
     _, problem = one(lines(control_planes.stale, cluster("east", generated_workload_entries=(entry,))))
-    assert problem.reason == "there is no Gateway istio-system/west"
+    assert problem == Reported("EntriesOfFormerLinks", "1 ")
+    assert "istio-system/west" in problem.reason
 
 
 def test_in_addon_an_idle_istiod_without_flags_is_a_warning_also_during_a_rollout():

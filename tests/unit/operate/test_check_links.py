@@ -27,6 +27,8 @@ from tests.support.builders.checked_facts import (
     problems,
     replica,
 )
+from tests.support.reported import Reported
+from tests.support.wording import says
 
 REFUSED = dial("203.0.113.7:15012", "tcp", "Connection refused")
 
@@ -43,7 +45,8 @@ def test_linked_clusters_are_fine():
     east, west = cluster("east", "west"), cluster("west", "east")
     assert problems(all_lines(east, west) + all_lines(west, east)) == []
     (line,) = lines(links.peers, east, west)
-    assert [each.message for each in line.findings] == ["Connected to west via 203.0.113.7"]
+    (finding,) = line.findings
+    assert says(finding.message, "check.connected", "west", "203.0.113.7")
 
 
 @pytest.mark.provokes("PeerDisconnected")
@@ -54,11 +57,11 @@ def test_a_lost_peer_is_named_with_reason_age_and_what_stays():
     here = cluster("east", "west", replicas=(lost,))
     (line,) = lines(links.peers, here)
     (finding,) = line.findings
-    assert line.text == "not connected to 1 of 1 peers"
-    assert finding.message == "Disconnected from west (address: 203.0.113.7)"
+    assert says(line.text, "check.not-connected", 1, 1)
+    assert finding == Reported("PeerStale", "west", "203.0.113.7")
     assert (finding.object, finding.since) == ("Gateway/istio-system/west", HOURS_AGO)
-    assert finding.reason == "no heartbeat for 45 seconds"
-    assert finding.works.startswith("the 2 services of west are kept until ")
+    assert finding.reason == rows[0]["reason"]
+    assert says(finding.works, "check.imports-kept", 2, "west")
     assert "203.0.113.7:15012" in finding.fix
 
 
@@ -68,7 +71,7 @@ def test_a_peer_must_be_connected_on_every_replica():
     broken = replica("east", name="peerd-1", peers=rows)
     here = cluster("east", "west", replicas=(replica("east", "west"), broken))
     _, problem = one(lines(links.peers, here))
-    assert (problem.severity, problem.reason) == (Level.ERROR, "Pod peerd-1: no route to host")
+    assert (problem.severity, problem.reason) == (Level.ERROR, f"Pod peerd-1: {rows[0]['reason']}")
 
 
 def test_without_peerds_pages_the_conditions_count():
@@ -178,7 +181,8 @@ def test_a_peer_whose_services_are_still_being_read_is_not_known_yet():
     rows = [peer_row("istio-system/west", "west", "syncing")]
     here = cluster("east", "west", replicas=(replica("east", "west", peers=rows),))
     _, problem = one(lines(links.peers, here))
-    assert (problem.severity, problem.reason) == (Level.UNKNOWN, "its services are still being read")
+    assert problem.severity is Level.UNKNOWN
+    assert says(problem.reason, "check.still-syncing")
 
 
 @pytest.mark.provokes("ImportsRefused")

@@ -23,6 +23,8 @@ from tests.support.builders.checked_facts import (
     replica,
     roots_config_map,
 )
+from tests.support.reported import Reported
+from tests.support.wording import says
 
 OTHER = ca_create.make_root("other", NOW)
 OTHER_KEY = public_key_sha256(OTHER.certificate)
@@ -66,8 +68,10 @@ def test_an_expiring_ca_is_reported_in_time(begin, end, level):
 @pytest.mark.provokes("RootNotTrusted")
 def test_linked_clusters_must_trust_each_others_root():
     west = under_another_root("west", "east")
-    texts = [each.message for each in problems(certificates.certs(mesh(EAST, west)))]
-    assert texts == ["east does not trust the root of west", "west does not trust the root of east"]
+    first, second = found = problems(certificates.certs(mesh(EAST, west)))
+    assert found == [Reported("RootNotTrusted")] * 2
+    assert says(first.message, "check.root-not-trusted", "east", "west")
+    assert says(second.message, "check.root-not-trusted", "west", "east")
     strangers = cluster("east"), under_another_root("west")
     assert problems(certificates.certs(mesh(*strangers))) == []
     assert len(problems(certificates.certs(mesh(*strangers, precheck=True)))) == 2
@@ -94,7 +98,8 @@ def test_data_planes_need_a_root_before_it_is_used():
     west.objects["roots"] = (roots_config_map(ROOT, OTHER),)
     _, problem = one(certificates.roots(mesh(EAST, west)))
     assert (problem.severity, problem.object) == (Level.ERROR, "ConfigMap/istio-system/istio-ca-root-cert")
-    assert problem.message == "ztunnels and gateways of east lack the root of west"
+    assert problem == Reported("ProxiesLackRoot")
+    assert says(problem.message, "check.proxies-lack-root", "east", "west")
     east = cluster("east", "west", roots=(roots_config_map(ROOT, OTHER),))
     assert problems(certificates.roots(mesh(east, west))) == []
     joined = cluster(
@@ -189,9 +194,8 @@ def test_a_link_must_name_the_peers_trust_domain():
 
 def test_one_context_of_several_clusters_says_what_was_not_compared():
     findings = problems([*certificates.certs(mesh(EAST)), *certificates.roots(mesh(EAST))])
-    assert [(each.severity, each.message) for each in findings] == [
-        (Level.UNKNOWN, "not compared with west")
-    ] * 2
+    assert [each.severity for each in findings] == [Level.UNKNOWN] * 2
+    assert all(says(each.message, "check.not-compared-with", "west") for each in findings)
     assert "--contexts" in findings[0].fix
     assert problems(networks.trust(EAST, mesh(EAST))) == []
     lost = replica("east", peers=[peer_row("istio-system/west", "west", "refused")])
@@ -225,4 +229,6 @@ def test_a_peerd_that_cannot_be_asked_leads_to_no_advice_about_the_network(argum
 def test_no_advice_labels_the_namespace_of_a_running_istio():
     unnamed = replica("east", overview=overview("east", network="", mode="addon"))
     here = cluster("east", replicas=(unnamed,), namespaces=({"metadata": {"name": "istio-system"}},))
-    assert one(networks.network(mesh(here)))[1].fix == "set network=east-net in the values of the chart peerd"
+    _, problem = one(networks.network(mesh(here)))
+    assert problem == Reported("NetworkLabelWrong", "network=east-net")
+    assert "label" not in problem.fix

@@ -18,6 +18,7 @@ from tests.support.builders.checked_facts import (
     problems,
     replica,
 )
+from tests.support.wording import says
 
 FEDERATED = condition(
     "peering.peerd.io/Federated", message="reviews.shop.mesh.internal is served by clusters east"
@@ -39,7 +40,8 @@ def lines(check, here, *others):
 def test_healthy_global_services_are_counted():
     fine = service(condition("Conflict", "False"), condition("peering.peerd.io/Reachable"))
     (line,) = lines(services.services, cluster("east", services=(fine,)))
-    assert (line.level, line.text) == (Level.OK, "global services: 1; none has a problem")
+    assert line.level is Level.OK
+    assert says(line.text, "check.services-fine", 1)
     assert problems(lines(services.services, cluster("east"))) == []
 
 

@@ -5,6 +5,7 @@ import pytest
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.operate.clusters import has_context, open_clusters
 from tests.support.apiserver import kubeconfig
+from tests.support.wording import raises_saying
 
 NAMES = ("admin@east/eu:1", "arn:aws:eks:eu-west-1:1:cluster/west")
 
@@ -29,7 +30,7 @@ async def test_contexts_of_several_files_are_known(tmp_path, monkeypatch):
         assert cluster.context == NAMES[0]
     assert has_context("", NAMES[1])
     assert not has_context(str(first), NAMES[1])
-    with pytest.raises(CredentialsError, match="has no context west; it has admin@east"):
+    with raises_saying(CredentialsError, "contexts.unknown", "west", "admin@east"):
         async with open_clusters("", ("west",)):
             pass
 
@@ -38,7 +39,7 @@ async def test_named_contexts_need_no_current_one(tmp_path):
     file = str(written(tmp_path / "one", *NAMES))
     async with open_clusters(file, NAMES) as clusters:
         assert len(clusters) == 2
-    with pytest.raises(CredentialsError, match="has no current context; use --context"):
+    with raises_saying(CredentialsError, "contexts.no-current"):
         async with open_clusters(file, ()):
             pass
 

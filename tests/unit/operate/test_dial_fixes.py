@@ -26,6 +26,7 @@ from tests.support.builders.checked_facts import (
     replica,
 )
 from tests.support.builders.mesh_certs import Authority
+from tests.support.wording import says
 
 ROOT, OTHER = Authority("root"), Authority("other")
 CONTROL, DATA = "203.0.113.7:15012", "203.0.113.7:15008"
@@ -98,15 +99,15 @@ async def test_a_handshake_without_a_certificate_says_nothing_about_roots(behavi
     control = await failed(proxy(behaviour))
     east = east_with([control])
     for check in (links.control, links.peers):
-        assert fix(east, check=check) == "west's gateway answers; check that west's peerd runs"
+        assert says(fix(east, check=check), "check.gateway-answers", "west")
     for pods in ((), (pod("peerd-0", ready=False),)):
-        assert fix(east, west_without_peerd(*pods)).startswith("start west's peerd")
-    assert "check that west's peerd runs; see" in fix(east, west_without_peerd(pod("called-ready")))
+        assert says(fix(east, west_without_peerd(*pods)), "check.start-peerd", "west")
+    assert says(fix(east, west_without_peerd(pod("called-ready"))), "check.check-peerd", "west")
     assert "NetworkPolicy" in fix(east, cluster("west", "east"))
 
     nothing = east_with([control], [{**control, "address": DATA}])
-    assert "west's gateway and peerd have ready Pods" in fix(nothing)
-    assert "west's gateway has ready Pods" in fix(nothing, check=links.data)
+    assert says(fix(nothing), "check.both-ready", "west")
+    assert says(fix(nothing, check=links.data), "check.gateway-ready", "west")
 
 
 async def test_another_root_is_named_unless_the_clusters_are_known_to_share_one():
@@ -120,7 +121,7 @@ async def test_a_program_outside_the_mesh_is_a_wrong_address():
     for server in (proxy("speaks HTTP"), tls_server(OTHER.leaf("https://shop.example.com"))):
         control = await failed(server)
         assert SAME_ROOT not in control["reason"]
-        assert fix(east_with([control])).startswith(f"another program seems to answer at {CONTROL}")
+        assert says(fix(east_with([control])), "check.other-program", CONTROL)
 
 
 @pytest.mark.parametrize("days", [(-2, -1), (1, 2)], ids=["expired", "not yet valid"])
@@ -131,9 +132,9 @@ async def test_a_certificate_outside_its_time_points_to_clocks_and_the_ca(days):
 
 async def test_a_peer_that_hangs_up_is_told_to_trust_our_root_only_if_it_does_not():
     east = east_with([await failed(tls_server(ROOT.leaf(roots=OTHER.pem)))])
-    assert fix(east).startswith("see the log of west's peerd")
-    assert fix(east, cluster("west", "east")).startswith("see the log of west's peerd")
-    assert fix(east, west_under_another_root()).startswith("let west trust the root of this cluster")
+    assert says(fix(east), "check.see-log", "west")
+    assert says(fix(east, cluster("west", "east")), "check.see-log", "west")
+    assert says(fix(east, west_under_another_root()), "check.trust-our-root", "west")
 
 
 @pytest.mark.parametrize(
@@ -186,7 +187,7 @@ def test_an_outdated_link_is_the_cause_only_for_the_outdated_address():
     west = west_without_peerd()
     assert fix(east_with([dial("203.0.113.6:15012", "tcp", "Connection refused")], **row), west) == RELINK
     away = dial(CONTROL, "tls", "Connection reset by peer")
-    assert fix(east_with([away], **row), west).startswith("start west's peerd")
+    assert says(fix(east_with([away], **row), west), "check.start-peerd", "west")
     assert fix(east_with([away], **row, toldControlAddresses=["203.0.113.7:31012"]), west) == RELINK
 
 

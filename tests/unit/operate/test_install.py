@@ -15,6 +15,7 @@ from peerd.operate.install.implied import Implied
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.install.script import script
+from tests.support.wording import says
 
 EAST = {
     "cluster": "east",
@@ -85,7 +86,7 @@ def test_a_service_mesh_controller_is_read_as_it_is(text):
 @pytest.mark.parametrize(("mode", "is_warned"), [("", True), ("addon", False), ("standalone", False)])
 def test_a_service_mesh_controller_without_a_mode_is_said_to_give_no_waypoints(mode, is_warned):
     warnings = " ".join(read_install_file(THEIRS.encode(), mode)[1])
-    assert ("without istiod, and so without waypoints" in warnings) is is_warned
+    assert says(warnings, "install.no-waypoints") is is_warned
     assert ("migration.md#reach-one-trust-domain" in warnings) is (mode == "addon")
 
 
@@ -273,7 +274,9 @@ def test_istiod_follows_a_root_rotation_unless_told_otherwise(own, flag):
 def test_a_mesh_configuration_that_nobody_would_write_gets_a_warning(mode, count):
     values = {"values": {"peerd": {"meshConfig": {"rootNamespace": "policies"}}}}
     _, warnings = read_install_file(yaml.safe_dump(EAST | values).encode(), mode)
-    assert ["move it to values.istiod.meshConfig" in each for each in warnings] == [True] * count
+    assert [says(each, "install.move-mesh-config", "values.istiod.meshConfig") for each in warnings] == [
+        True
+    ] * count
 
 
 def test_one_field_gives_every_program_the_external_ca():

@@ -8,6 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from peerd.cli.main import main
+from tests.support.wording import says
 
 TOOL = """#!/bin/sh
 told="${0##*/} $*"
@@ -99,7 +100,7 @@ def test_nothing_changes_if_the_installation_could_not_finish(install, given, pr
 )
 def test_each_helm_gets_flags_that_it_knows(install, helm, flags, warns):
     result, told = install(HELM=helm)
-    assert result.stdout.endswith("Cluster east is ready\n")
+    assert says(result.stdout, "install.ready", "east")
     assert "NOTES" not in result.output
     assert told.count(f"istio-system {flags} --values -") == 5
     assert ("is not supported" in result.stderr) == warns
@@ -180,7 +181,7 @@ def test_it_asks_if_another_context_has_the_name(install, tmp_path, current, ask
     contexts = [{"name": name, "context": {}} for name in ("east", "west")]
     (tmp_path / "config").write_text(json.dumps({"contexts": contexts, "current-context": current}))
     result, told = install("--wait=0")
-    assert ("Install cluster east in context west" in result.stdout, " apply " not in told) == (asks, asks)
+    assert (says(result.stdout, "install.asks", "east", "west"), " apply " not in told) == (asks, asks)
 
 
 def test_an_older_kubernetes_gets_no_gateway(install):
@@ -192,7 +193,7 @@ def test_an_older_kubernetes_gets_no_gateway(install):
 
 def test_a_kubernetes_that_istio_does_not_support_gets_a_warning(install):
     result, _ = install(KUBERNETES="v1.31.9")
-    assert "Kubernetes 1.31.9: Istio 1.31.6 does not support it; use 1.32" in result.stderr
+    assert says(result.stderr, "install.kubernetes-unsupported", "1.31.9", "1.31.6", "1.32")
 
 
 def test_a_failed_step_shows_its_error_and_ends_the_run(install):
@@ -205,7 +206,7 @@ def test_ztunnels_are_left_alone_while_peerd_is_not_ready(install, monkeypatch):
     monkeypatch.setattr("peerd.operate.install.readiness._PAUSE_SECONDS", 0.2)
     result, told = install("--wait=1", FAIL="kubectl get deployments,*")
     assert result.exit_code == 1
-    assert "is not ready: Error: it broke" in result.stderr
+    assert says(result.stderr, "install.not-ready", "Error: it broke")
     assert "--install ztunnel" not in told
 
 
@@ -228,5 +229,5 @@ def test_a_cluster_gets_the_newest_gateway_api_that_it_accepts(install, kubernet
 def test_an_image_of_another_release_is_named_and_a_too_old_one_refused(install, flags, tag, fields, code):
     ca = f"peerd: {{image: 'peerd:{tag}', certificates: certs}}\n"
     result, told = install("--wait=0", *flags, ca=ca, fields=fields)
-    assert (result.exit_code, "from the same release" in result.stderr) == (code, True)
+    assert (result.exit_code, says(result.stderr, "join.other-release")) == (code, True)
     assert not (code and (told or result.stdout))

@@ -11,6 +11,7 @@ from peerd.operate.check.istio_releases import BULLETIN, LINES, RECOMMENDED, adv
 from tests.support.builders.checked_facts import cluster, mesh, pod
 from tests.support.fakes.running_istio import Meshes, recorded, self_signed
 from tests.support.rigs.documented import ROOT
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, steps, succeed, with_secrets
 
 WARNINGS = {
@@ -57,7 +58,7 @@ def test_join_and_leave_plan_only_what_the_release_needs(meshes, version, expect
     assert warnings(output) == expected
     assert (steps(output)[-1] == "Restart istiod") == is_deaf
     assert east.restarts.count("istiod") == 1 + is_deaf  # the first one is for its flags
-    assert "nothing to do" in succeed(meshes, JOIN)
+    assert says(succeed(meshes, JOIN), "join.nothing-to-do")
     assert warnings(succeed(meshes, "leave --context west --peers east")) == expected & {"early"}
     assert east.restarts.count("istiod") == 1 + 2 * is_deaf
 

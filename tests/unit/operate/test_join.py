@@ -31,6 +31,7 @@ from tests.support.fakes.running_istio import (
     self_signed,
     tree_of,
 )
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, LEAVE, apart, flags, steps, succeed, with_secrets
 
 
@@ -57,7 +58,7 @@ def test_default_meshes_keep_their_ca_and_their_names(meshes):
     assert east.releases["peerd"]["clusterId"] == "east"
     assert east.releases["peerd"]["settings"] == {"ca-cluster-id": "Kubernetes", "global-names": "asked"}
     assert east.restarts == ["istiod", "ztunnel", "waypoint"]
-    assert "nothing to do" in succeed(meshes, "join --contexts east,west")
+    assert says(succeed(meshes, "join --contexts east,west"), "join.nothing-to-do")
     assert steps(succeed(meshes, "join --contexts east,west --image peerd:2")) == [
         "Upgrade peerd",
         "Wait until",
@@ -68,7 +69,7 @@ def test_peerd_follows_the_revision_that_serves_the_ztunnels_in_any_namespace(me
     moved = {SYSTEM: "mesh"}
     ca = secret("cacerts", ca_files("east"), namespace="mesh")
     east = meshes.add("east", *recorded("default", moved), *recorded("revision", moved), ca)
-    assert "in mesh, revision blue" in succeed(meshes, JOIN.replace("east,west", "east"))
+    assert says(succeed(meshes, JOIN.replace("east,west", "east")), "join.revision", "mesh", "blue")
     assert east.releases["peerd"]["revision"] == "blue"
     assert all("AMBIENT_ENABLE_MULTI_NETWORK" in flags(east, name) for name in ("istiod", "istiod-blue"))
     apart(meshes, "west")
@@ -279,9 +280,9 @@ def test_a_link_stays_until_istio_can_take_over(meshes):
     east, west = with_secrets(meshes)
     succeed(meshes, JOIN)
     meshes.sync_status = "timeout"
-    assert "cannot read west" in meshes.run(LEAVE).stderr
+    assert says(meshes.run(LEAVE).stderr, "join.cannot-read", "west")
     west.api.delete("Gateway", SYSTEM, "istio-eastwestgateway")
-    assert "create Istio's gateway again" in meshes.run(LEAVE).stderr
+    assert says(meshes.run(LEAVE).stderr, "join.gateway-gone")
     assert east.get("Gateway", "west")
     succeed(meshes, f"{LEAVE} --force")
 

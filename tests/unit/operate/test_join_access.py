@@ -10,6 +10,7 @@ from peerd.model.balancers import AWS_SCHEME, SOURCE_RANGES
 from peerd.model.generated import FIELD_MANAGER
 from peerd.operate.trees import annotation
 from tests.support.fakes.running_istio import Meshes, secret
+from tests.support.wording import says
 from tests.unit.operate.joining import apart, join_as_before, refusal, steps, succeed
 
 AGAIN = "join --context east"
@@ -108,8 +109,8 @@ def test_an_upgrade_stops_if_peerd_would_remove_a_limit_that_the_values_have_los
     join_as_before(meshes, JOIN)
     edit_service(east, limit, FIELD_MANAGER)
     upgrade = f"{AGAIN} --image peerd:2"
-    assert "which the Helm values lack" in refusal(meshes, upgrade)
-    assert "with this file, MORE CLIENTS" in succeed(meshes, f"{upgrade} --generate")
+    assert says(refusal(meshes, upgrade), "join.limit-lost")
+    assert says(succeed(meshes, f"{upgrade} --generate"), "join.more-clients")
     assert "Move the gateway" not in steps(succeed(meshes, f"{upgrade} --yes{values(limit)}"))
 
 
@@ -118,7 +119,7 @@ def test_ranges_from_kubectl_outlast_an_upgrade_but_not_a_new_service(meshes):
     join_as_before(meshes, JOIN)
     edit_service(east, ranges("10.0.0.0/8"), "kubectl")
     assert "MORE CLIENTS" not in succeed(meshes, f"{AGAIN} --image peerd:2 --dry-run")
-    assert "loses the source ranges" in refusal(meshes, f"{AGAIN} --internal-load-balancer")
+    assert says(refusal(meshes, f"{AGAIN} --internal-load-balancer"), "join.ranges-lost")
 
 
 def test_a_new_cluster_does_not_lack_the_others_ranges_by_oversight(meshes):
@@ -126,7 +127,7 @@ def test_a_new_cluster_does_not_lack_the_others_ranges_by_oversight(meshes):
     succeed(meshes, JOIN)
     east.releases["peering"]["eastwest"] |= ranges("10.0.0.0/8")
     line = "join --contexts east,west"
-    assert "west: its load balancer would have NO SOURCE RANGES" in refusal(meshes, f"{line} --yes")
+    assert says(refusal(meshes, f"{line} --yes"), "join.ranges-missing", "west")
     assert "NO SOURCE RANGES" in succeed(meshes, f"{line} --dry-run")
 
 

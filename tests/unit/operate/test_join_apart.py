@@ -9,6 +9,7 @@ from click.testing import CliRunner
 
 from peerd.cli.main import main
 from tests.support.fakes.running_istio import Meshes, root_pem
+from tests.support.wording import says
 from tests.unit.operate.joining import (
     ARGO,
     FLUX,
@@ -54,7 +55,7 @@ def test_two_teams_end_as_one_team_does_and_link_only_to_a_peer_that_trusts_them
         other.api.start()
         assert [bool(east.get("Gateway", "west")), bool(west.get("Gateway", "east"))] == links
     assert meshes.state() == together
-    assert "nothing to do" in succeed(meshes, EAST + peer("west"))
+    assert says(succeed(meshes, EAST + peer("west")), "join.nothing-to-do")
     west.address = "203.0.113.2"
     succeed(meshes, EAST + peer("west"))
     assert east.get("Gateway", "west")["spec"]["addresses"][0]["value"] == west.address
@@ -123,9 +124,9 @@ def test_no_link_is_generated_before_the_peer_trusts_us(meshes):
 def test_no_file_drops_a_link_in_silence(meshes):
     _, west = apart(meshes)
     succeed(meshes, JOIN)
-    assert "LACKS its links to west" in succeed(meshes, FLUX.replace(",west", ""))
+    assert says(succeed(meshes, FLUX.replace(",west", "")), "join.lacks-links", "west")
     del west.releases["peerd"]
-    assert "no peerd runs" in refusal(meshes, FLUX)
+    assert says(refusal(meshes, FLUX), "join.no-peerd")
 
 
 def test_files_replace_no_remote_secret(meshes):

@@ -13,6 +13,7 @@ from peerd.operate.trees import annotation
 from peerd.peering.renewals.records import merge_records, read_records
 from peerd.transport.tls import public_key_sha256
 from tests.support.fakes.running_istio import Meshes, root, root_pem, secret, tree_of
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, refusal, steps, succeed, with_secrets
 
 
@@ -73,12 +74,12 @@ def test_a_next_root_needs_approval_and_the_old_one_goes_when_its_cluster_has_dr
     sign_under(west, "west's next", "west", "east")
     assert "Stop trusting" not in succeed(meshes, JOIN)
     sign_under(west, "west's next", "east", restart=())
-    assert "still hands out that root" in meshes.run(JOIN).stderr
+    assert says(meshes.run(JOIN).stderr, "join.root-still-used")
     assert root_pem("west") in east.trusted
     west._start("istiod")
     succeed(meshes, JOIN)
     assert east.trusted == root_pem("east", "west's next")
-    assert "nothing to do" in succeed(meshes, JOIN)
+    assert says(succeed(meshes, JOIN), "join.nothing-to-do")
     succeed(meshes, "leave --lost west --peers east")
     assert east.trusted == root_pem("east")
 
@@ -128,7 +129,7 @@ def test_a_card_approves_and_retires_roots_but_an_outdated_one_removes_no_newer_
     succeed(meshes, outdated)
     assert east.trusted == root_pem("east", "west", "later")
     sign_under(west, "later", "east")
-    assert "end the trust in a root of west" in refusal(meshes, with_file("third") + " --yes")
+    assert says(refusal(meshes, with_file("third") + " --yes"), "join.ends-trust", "west")
     succeed(meshes, with_file("third"))
     assert east.trusted == root_pem("east", "later")
 
@@ -144,7 +145,7 @@ def test_pinning_the_first_ca_again_ends_the_one_to_which_the_pin_had_moved(mesh
     (followed,) = merge_records(in_a_replica, records(east)).values()
     assert followed.accepted(0) == (west.issuer,)
     assert annotation(system(east), IMPORTERS.name) == f"north,west={west.issuer}"
-    assert "nothing to do" in succeed(meshes, JOIN)
+    assert says(succeed(meshes, JOIN), "join.nothing-to-do")
 
 
 def test_only_a_confirmed_card_moves_a_pin_back(meshes, tmp_path):
@@ -169,7 +170,7 @@ def test_a_restored_cluster_takes_over_the_links_only_if_the_operator_says_so(me
     succeed(meshes, f"{JOIN} --replace west")
     assert east.get("Gateway", "west")["spec"]["addresses"][0]["value"] == west.address
     assert pin(west, "east") == east.issuer
-    assert "nothing to do" in succeed(meshes, JOIN)
+    assert says(succeed(meshes, JOIN), "join.nothing-to-do")
 
 
 @pytest.mark.parametrize("is_external", [False, True])
@@ -184,7 +185,7 @@ def test_a_pin_is_also_corrected_for_a_ca_that_a_program_renews(meshes, monkeypa
         monkeypatch.setattr("peerd.operate.install.running_istio.Istio.ca_address", "istio-csr:443")
     succeed(meshes, JOIN)
     assert pin(east, "west") == west.issuer
-    assert "nothing to do" in succeed(meshes, JOIN)
+    assert says(succeed(meshes, JOIN), "join.nothing-to-do")
 
 
 def test_generated_steps_name_the_file_in_which_istiod_reads_the_roots(meshes, tmp_path):

@@ -10,6 +10,7 @@ from peerd.model.keys import LOCAL_HOP, SERVICE_TYPE
 from peerd.operate.install.running_istio import argument
 from peerd.operate.trees import annotation
 from tests.support.fakes.running_istio import SYSTEM, Meshes
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, join_as_before, refusal, steps, succeed
 
 AGAIN, ALL = "join --contexts east,west", "join --contexts east,west,north"
@@ -74,7 +75,7 @@ def test_a_choice_outlasts_an_interruption_reaches_a_new_cluster_and_is_undone(m
     succeed(meshes, f"{ALL} {undo}")
     assert not any(map(has_it, clusters))
     assert dialled(east, "west") == [west.address]
-    assert succeed(meshes, ALL).endswith("There is nothing to do.\n")
+    assert says(succeed(meshes, ALL), "join.nothing-to-do")
 
 
 @pytest.mark.parametrize(
@@ -114,8 +115,8 @@ def test_a_move_makes_no_deleted_link_again_and_names_the_peers_that_it_cuts_off
     succeed(meshes, f"{ALL} --image peerd:1")
     east.api.delete("Gateway", SYSTEM, "west")
     plan, _, end = succeed(meshes, f"{AGAIN} --node-ports west").partition("Carry out")
-    assert "CALLS FROM north FAIL" in plan
-    assert "To do: west: give north the new address" in end
+    assert says(plan, "join.calls-fail", "north")
+    assert says(end, "join.give-address", "west", "north")
     assert not east.get("Gateway", "west")
 
 
@@ -132,7 +133,7 @@ def test_a_change_by_hand_is_named_and_stays_until_the_flag_is_given(meshes, fla
     east, _ = apart(meshes)
     succeed(meshes, f"{JOIN} {flag}")
     annotate(east, kind, name, value)
-    assert f"its Helm values say {flag}" in succeed(meshes, f"{AGAIN} --image peerd:2")
+    assert says(succeed(meshes, f"{AGAIN} --image peerd:2"), "join.values-differ", flag)
     assert annotation(east.get(kind, "peering"), name) == value
     succeed(meshes, f"{AGAIN} {flag}")
     assert annotation(east.get(kind, "peering"), name) != value
@@ -199,7 +200,12 @@ def test_a_peerd_of_another_owner_takes_only_the_flags_that_it_has_already(meshe
 def test_an_annotation_that_the_load_balancer_would_not_get_is_refused(meshes, tmp_path, how):
     apart(meshes, "east")
     line = JOIN.replace(",west", "") + how + gateway_values(tmp_path, annotations={GKE: "External"})
-    assert f"{GKE}; move it to peering.eastwest.service.metadata.annotations" in refusal(meshes, line)
+    assert says(
+        refusal(meshes, line),
+        "join.annotation-misplaced",
+        GKE,
+        "peering.eastwest.service.metadata.annotations",
+    )
 
 
 def test_the_page_about_load_balancers_has_what_the_flag_sets():

@@ -18,6 +18,7 @@ from tests.support.fakes.running_istio import (
     self_signed,
     tree_of,
 )
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, refusal, succeed
 
 ALL = JOIN.replace("west", "west,north")
@@ -34,8 +35,8 @@ def test_a_step_of_all_clusters_is_printed_once(meshes):
     output = succeed(meshes, ALL.replace("north", "north,south") + " --dry-run")
     for title in ("Restart istiod", "Install peerd", "Restart the ztunnels", "Link to west"):
         assert output.count(title) == 1
-    assert "east, north, south: Link to west" in output
-    assert "give a fleet one root" in output
+    assert says(output, "join.link-step", "east, north, south", "west")
+    assert says(output, "join.one-root")
 
 
 @pytest.mark.parametrize(
@@ -88,7 +89,7 @@ def test_ztunnels_get_a_root_that_a_tool_has_added_before_the_link(meshes, serve
     east.api.put(tree_of("v1", "Pod", "ztunnel-1", labels={"app": "ztunnel"}) | {"status": status})
     succeed(meshes, JOIN)
     assert ("ztunnel" in east.restarts) == restarts
-    assert "nothing to do" in succeed(meshes, JOIN)
+    assert says(succeed(meshes, JOIN), "join.nothing-to-do")
 
 
 def test_forgetting_names_the_services_that_end_and_ends_open_tunnels(meshes):
@@ -130,7 +131,7 @@ def test_leave_fails_while_a_link_stays(meshes, from_git):
         clusters[name].api.delete("Secret", SYSTEM, "peerd-join")
     for _ in range(2):
         result = meshes.run("leave --context west --peers east")
-        assert (result.exit_code, "Done" in result.output, "nothing to do" in result.output) == (
+        assert (result.exit_code, "Done" in result.output, says(result.output, "join.nothing-to-do")) == (
             1,
             False,
             False,

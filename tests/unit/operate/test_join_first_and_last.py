@@ -5,6 +5,7 @@ import pytest
 from peerd import __version__
 from tests.support.fakes.running_istio import Meshes, secret, tree_of
 from tests.support.rigs.newcomer import next_command
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, refusal, succeed, with_secrets
 
 ALONE = JOIN.replace(",west", "")
@@ -117,8 +118,8 @@ def test_the_plan_names_the_policies_that_would_cut_peerd_and_its_gateway_off(me
     }.items():
         east.api.put(tree_of("networking.k8s.io/v1", "NetworkPolicy", name) | {"spec": spec})
     plan = " ".join(succeed(meshes, f"{ALONE} --dry-run").split())
-    assert "istio-system/strict keeps peerd from other clusters" in plan
-    assert "istio-system/strict keeps other clusters from an east-west gateway" in plan
+    assert says(plan, "join.policy-stops-peerd", "istio-system/strict")
+    assert says(plan, "join.policy-stops-peers", "istio-system/strict")
 
 
 @pytest.mark.parametrize(
@@ -135,7 +136,7 @@ def test_an_image_of_another_release_is_named_and_a_too_old_one_refused(meshes, 
     apart(meshes, "east")
     for how in ("--dry-run", "--generate"):
         result = meshes.run(f"{ALONE} {how} --image {image}")
-        assert (result.exit_code, "from the same release" in result.output) == (code, is_named)
+        assert (result.exit_code, says(result.output, "join.other-release")) == (code, is_named)
 
 
 def test_what_holds_for_all_clusters_is_said_once(meshes):
@@ -157,18 +158,16 @@ def test_what_holds_for_all_clusters_is_said_once(meshes):
 def test_the_last_lines_name_what_is_missing(meshes):
     east, *_ = apart(meshes, "east", "west", "north")
     end = succeed(meshes, ALONE).partition("Done.\n")[2]
-    assert "To do: east: so that every later istiod has the flags too" in end
+    assert says(end, "join.later-istiods", "east")
     assert next_command(end) == "peerd multicluster card --context east"
-    assert meshes.run(f"{JOIN} --no-restart").output.splitlines()[-1].startswith("Run the command again at ")
+    assert says(meshes.run(f"{JOIN} --no-restart").output.splitlines()[-1], "join.run-again")
     end = succeed(meshes, f"{JOIN} --kubeconfig own")
-    assert "Next: label a Service" in end
+    assert says(end, "join.label-next")
     assert next_command(end) == "peerd status --contexts east,west --kubeconfig own"
     east.api.put(tree_of("v1", "Service", "shared", labels={"istio.io/global": "true"}))
-    assert "label a Service" not in succeed(meshes, JOIN.replace("west", "west,north"))
+    assert not says(succeed(meshes, JOIN.replace("west", "west,north")), "join.label-next")
 
 
 def test_a_remote_secret_that_stays_is_named_at_the_end(meshes):
     with_secrets(meshes)
-    assert "To do: east: to remove the remote secrets" in succeed(
-        meshes, f"{JOIN} --keep-remote-secrets east"
-    )
+    assert says(succeed(meshes, f"{JOIN} --keep-remote-secrets east"), "join.secrets-stay", "east")

@@ -8,6 +8,7 @@ import yaml
 
 from tests.support.fakes.running_istio import Meshes
 from tests.support.rigs.helm_guide import values
+from tests.support.wording import says
 from tests.unit.operate.joining import FLUX, GENERATE, JOIN, LEAVE, apart, helm_values, succeed
 
 PREVIEW = "--dry-run --exit-code -o json"
@@ -65,7 +66,7 @@ def test_options_that_do_not_fit_together_change_nothing(meshes, line):
 
 def test_the_values_files_have_the_links_and_helm_takes_over_those_that_exist(meshes):
     assert "--take-ownership" not in succeed(meshes, f"{GENERATE}/clusters -o helm")
-    assert "BY HAND: Add the root of west" in Path("clusters/east/peerd.values.yaml").read_text()
+    assert says(Path("clusters/east/peerd.values.yaml").read_text(), "join.root-by-hand", "west")
     succeed(meshes, JOIN)
     output = succeed(meshes, f"{GENERATE}/clusters -o helm")
     commands = [line for line in output.splitlines() if line.startswith("helm --kube-context east ")]

@@ -15,6 +15,7 @@ from peerd.publish.link_manifests import gateway, listeners
 from tests.promises.samples import V0_2, V0_8, V0_9, V0_12, contains
 from tests.support import helm
 from tests.support.fakes.running_istio import SYSTEM, Meshes
+from tests.support.wording import says
 from tests.unit.operate.joining import ARGO, FLUX, JOIN, apart, helm_values, join_as_before, refusal, succeed
 
 CENTRAL = f"{ARGO} --destination east=prod-east --destination west=in-cluster"
@@ -149,7 +150,7 @@ def test_a_card_in_the_folder_is_not_taken_for_such_a_file(meshes):
 
 def test_no_file_is_written_if_one_cluster_cannot_get_its_folder(meshes):
     Path("west").touch()
-    assert "west is a file" in refusal(meshes, FLUX)
+    assert says(refusal(meshes, FLUX), "join.not-a-folder", "west")
     assert not Path("east").exists()
 
 

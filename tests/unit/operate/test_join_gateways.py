@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.fakes.running_istio import SYSTEM, Meshes, tree_of
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, join_as_before, refusal, succeed
 
 RANGES = "service: {spec: {loadBalancerSourceRanges: [10.0.0.0/8]}}"
@@ -59,8 +60,8 @@ def test_neither_a_narrower_gateway_nor_a_tenants_stops_it(meshes):
 @pytest.mark.parametrize("values", ["create: false", "name: other"])
 def test_a_gateway_stays_while_a_link_leads_to_it(meshes, values):
     line = f"{with_values(values)} --dry-run"
-    assert "calls from west may fail" in refusal(meshes, line)
-    assert "calls from west may fail" in refusal(meshes, line.replace("east,west", "east"))
+    assert says(refusal(meshes, line), "join.calls-may-fail", "west")
+    assert says(refusal(meshes, line.replace("east,west", "east")), "join.calls-may-fail", "west")
     succeed(meshes, f"{line} --force")
     meshes.clusters["west"].api.delete("Gateway", SYSTEM, "east")
     succeed(meshes, line)

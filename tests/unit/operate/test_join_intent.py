@@ -9,6 +9,7 @@ import pytest
 from peerd import __version__
 from peerd.model.versions import numbers
 from tests.support.fakes.running_istio import Meshes, root_pem
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, refusal, steps, succeed
 
 FIRST = "--image peerd:1"
@@ -45,7 +46,7 @@ def test_a_change_of_all_clusters_links_no_spokes_even_if_it_is_repeated(meshes,
     one, two = star(meshes)
     Path("file").write_text("peerd: {replicas: 3}")
     assert "one: has NO LINK to two" in succeed(meshes, f"{STAR} {change}")
-    assert "nothing to do" in succeed(meshes, f"{STAR} {change}")
+    assert says(succeed(meshes, f"{STAR} {change}"), "join.nothing-to-do")
     assert (links(one), links(two), one.trusted) == ({"hub"}, {"hub"}, root_pem("one", "hub"))
 
 
@@ -87,7 +88,7 @@ def test_repeating_the_run_that_added_a_cluster_links_no_spokes_although_it_has_
 
 def test_the_note_names_a_command_that_links_and_the_flag_keeps_a_run_without_changes_from_it(meshes):
     one, _ = star(meshes)
-    assert succeed(meshes, f"{STAR} {FIRST} --no-link-joined").endswith("There is nothing to do.\n")
+    assert says(succeed(meshes, f"{STAR} {FIRST} --no-link-joined"), "join.nothing-to-do")
     succeed(meshes, re.search("all these links, run `peerd (.*)`", succeed(meshes, f"{STAR} --local-hop"))[1])
     assert links(one) == {"hub", "two"}
 
@@ -182,7 +183,7 @@ def run_next_release(meshes, *, chart):
 def test_an_older_image_with_another_change_needs_the_flag(meshes, chart, more):
     east = run_next_release(meshes, chart=chart)
     line = f"join --contexts east,west{more} --image peerd:{THIS}"
-    assert f"it runs peerd {NEXT}, and this run would also DOWNGRADE it" in refusal(meshes, line)
+    assert says(refusal(meshes, line), "join.downgrade", NEXT)
     succeed(meshes, f"{line} --downgrade")
     assert tag(east) == THIS
 
@@ -198,7 +199,7 @@ def test_an_older_image_alone_rolls_back_and_says_so(meshes, chart):
 def test_an_older_command_says_so_and_installs_no_older_chart_for_another_image(meshes):
     east = run_next_release(meshes, chart=NEXT)
     assert "DOWNGRADE" in refusal(meshes, "join --contexts east,west --image peerd:latest")
-    assert f"use the command of peerd {NEXT}" in refusal(meshes, "join --contexts east,west --local-hop")
+    assert says(refusal(meshes, "join --contexts east,west --local-hop"), "join.use-newer-command", NEXT)
     output = succeed(meshes, f"join --contexts east,west,north --image peerd:{NEXT} --set-istiod-flags")
     assert "THIS COMMAND IS OLDER" in output
     assert east.get("Deployment", "peerd")["metadata"]["labels"]["helm.sh/chart"] == f"peerd-{NEXT}"

@@ -22,6 +22,7 @@ from tests.support.fakes.running_istio import (
     self_signed,
     tree_of,
 )
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, LEAVE, apart, flags, refusal, steps, succeed, with_secrets
 
 AGAIN, ALL = "join --contexts east,west", JOIN.replace("west", "west,north")
@@ -54,12 +55,12 @@ def test_join_is_not_done_until_istiod_reads_the_mirror(meshes, start, line):
     east, _ = start(meshes)
     east.reads_mirrors = False
     for _ in range(2):
-        assert "not every istiod reads peerd's mirror of west" in meshes.run(line).stderr
+        assert says(meshes.run(line).stderr, "join.mirror-unread", "west")
     east.reads_mirrors = True
     assert "Done" in succeed(meshes, line)
     assert (east.registered, east.dropped) == ({"west": "peerd-mirrors"}, set())
     output = succeed(meshes, line)
-    assert "nothing to do" in output
+    assert says(output, "join.nothing-to-do")
     assert "remote secrets for" not in output
 
 
@@ -88,7 +89,7 @@ def test_only_force_takes_the_id_from_a_peerd_that_does_not_run(meshes):
     east, _ = with_secrets(meshes)
     succeed(meshes, JOIN)
     east.api.delete("Deployment", SYSTEM, "peerd")
-    assert "keeps the id west" in meshes.run(LEAVE).stderr
+    assert says(meshes.run(LEAVE).stderr, "join.keeps-id", "west")
     assert not east.dropped
     succeed(meshes, f"{LEAVE} --force")
     assert east.registered == {"west": "remote"}
@@ -116,7 +117,7 @@ def test_the_flag_is_not_set_over_sidecars_that_use_a_remote_secret(meshes):
     assert "FAIL" not in succeed(meshes, f"{JOIN} --dry-run")
     east.api.put(secret("remote", {"south": b"kubeconfig"}, labels=REMOTE))
     assert "such as shop/old" in refusal(meshes, JOIN)
-    assert "sidecars through a remote secret FAIL" in succeed(meshes, f"{JOIN} --force")
+    assert says(succeed(meshes, f"{JOIN} --force"), "join.sidecars-fail")
 
 
 def test_a_new_image_changes_nothing_else(meshes, values):
@@ -156,7 +157,7 @@ def joined_by_an_earlier_release(meshes, image):
 def test_an_upgrade_from_a_release_before_the_oldest_one_is_refused(meshes):
     joined_by_an_earlier_release(meshes, "peerd:latest")
     result = meshes.run(f"{AGAIN} --image peerd:2")
-    assert "first bring all clusters to 0.12.0" in result.output
+    assert says(result.output, "join.too-old", "0.12.0")
     assert (result.exit_code, meshes.writes) == (1, 0)
 
 
@@ -170,7 +171,7 @@ def upgradable(monkeypatch):
 def test_the_new_chart_never_gets_the_image_of_an_earlier_release(meshes, values, image):
     """That peerd would refuse the chart's new flags."""
     joined_by_an_earlier_release(meshes, "peerd:0.1.0")
-    assert "nothing to do" in succeed(meshes, AGAIN + image)
+    assert says(succeed(meshes, AGAIN + image), "join.nothing-to-do")
     result = meshes.run(AGAIN + image + values({"peerd": {"replicas": 3}}))
     assert "--image: peerd:0.1.0 came with chart 0.1.0" in result.output
     assert (result.exit_code, meshes.writes) == (1, 0)
@@ -189,7 +190,7 @@ def test_a_rollback_stays_until_the_image_is_named_again(meshes):
     old = deepcopy(east.releases)
     succeed(meshes, f"{AGAIN} --image peerd:2")
     east.releases = old
-    assert "nothing to do" in succeed(meshes, AGAIN)
+    assert says(succeed(meshes, AGAIN), "join.nothing-to-do")
     succeed(meshes, f"{AGAIN} --image peerd:2")
     assert east.releases["peerd"]["image"]["tag"] == "2"
 
@@ -208,7 +209,7 @@ def test_a_corrected_file_replaces_the_former_one_also_after_an_interruption(mes
     now = east.releases["peering"]["eastwest"]
     assert (now["service"].keys(), now["deployment"]) == (INTERNAL.keys(), {"replicas": 8})
     assert now["service"]["metadata"]["annotations"].items() >= INTERNAL["metadata"]["annotations"].items()
-    assert "nothing to do" in succeed(meshes, AGAIN + values(gateway(service=INTERNAL)))
+    assert says(succeed(meshes, AGAIN + values(gateway(service=INTERNAL))), "join.nothing-to-do")
 
 
 def test_a_new_cluster_gets_the_common_values_or_needs_its_own(meshes, values):
@@ -282,7 +283,7 @@ def test_leave_keeps_what_a_later_remote_secret_needs_and_waits_until_it_works(m
     succeed(meshes, JOIN)
     east.api.put(secret("remote", {"west": b"kubeconfig"}, labels=REMOTE))
     meshes.sync_status = "timeout"
-    assert "cannot read west" in meshes.run(LEAVE).stderr
+    assert says(meshes.run(LEAVE).stderr, "join.cannot-read", "west")
     meshes.sync_status = "synced"
     succeed(meshes, LEAVE)
     assert (east.registered, east.dropped) == ({"west": "remote"}, set())
@@ -296,9 +297,9 @@ def test_leave_touches_no_ca_that_is_not_loaded_or_not_ours(meshes):
     succeed(meshes, JOIN)
     files = {key: base64.b64decode(value) for key, value in east.get("Secret", "cacerts")["data"].items()}
     east.api.put(secret("cacerts", ca_files("next")))
-    assert "its next start would change the root" in refusal(meshes, LEAVE)
+    assert says(refusal(meshes, LEAVE), "join.root-would-change")
     east.api.put(secret("cacerts", files, ownerReferences=[{"kind": "ExternalSecret", "name": "ca"}]))
-    assert "belongs to ExternalSecret ca" in refusal(meshes, LEAVE)
+    assert says(refusal(meshes, LEAVE), "join.ca-owned", "ExternalSecret ca")
 
 
 @pytest.mark.parametrize("has_joined", [False, True])
@@ -316,7 +317,7 @@ def test_a_plan_that_another_administrator_has_overtaken_changes_nothing(meshes,
         return True
 
     monkeypatch.setattr("click.confirm", other_is_faster)
-    assert "has changed since this plan" in meshes.run(JOIN.replace("west", "north")).stderr
+    assert says(meshes.run(JOIN.replace("west", "north")).stderr, "join.plan-overtaken")
     assert [meshes.state()] == states
     succeed(meshes, JOIN.replace("west", "north"))
     assert east.trusted == root_pem("east", "west", "north")
@@ -326,7 +327,7 @@ def test_an_upgrade_does_not_overwrite_values_that_were_set_after_the_plan(meshe
     east, _ = apart(meshes)
     succeed(meshes, JOIN)
     monkeypatch.setattr("click.confirm", lambda _: east.releases["peerd"].update(replicas=9) or True)
-    assert "have changed since this plan" in meshes.run(f"{AGAIN} --image peerd:2").stderr
+    assert says(meshes.run(f"{AGAIN} --image peerd:2").stderr, "join.values-overtaken")
     assert east.releases["peerd"]["replicas"] == 9
 
 
@@ -353,7 +354,7 @@ def test_no_link_is_pinned_to_a_ca_that_the_peer_has_replaced(meshes):
     east, west = with_secrets(meshes)
     succeed(meshes, JOIN.replace("east,west", "west"))
     west.issuer = "b" * 64
-    assert "would pin the former CA" in meshes.run(JOIN).stderr
+    assert says(meshes.run(JOIN).stderr, "join.former-ca")
     assert not east.get("Gateway", "west")
 
 

@@ -9,6 +9,7 @@ from peerd.operate import links
 from peerd.operate.trees import annotation
 from tests.support.builders.audiences import key_of
 from tests.support.fakes.running_istio import SYSTEM, Meshes
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, succeed
 
 JOIN_ALL = JOIN.replace("east,west", "east,west,north")
@@ -43,8 +44,8 @@ def test_an_upgrade_admits_a_named_one_way_caller_first_and_names_the_others(mes
 
     meshes.before_write = before_write
     plan = " ".join(succeed(meshes, UPGRADE).split())
-    assert "west: Keep the one-way link from north" in plan
-    assert "may make west refuse the calls of south" in plan
+    assert says(plan, "join.keep-one-way", "west", "north")
+    assert says(plan, "join.may-refuse", "west", "south")
     assert str(west.releases["peerd"]["image"]) != image
     assert admitted_before[-1] == linked_from(west) == f"north={north.issuer}"
     assert (linked_from(east), linked_from(north), west.get("Gateway", "north")) == (None, None, None)

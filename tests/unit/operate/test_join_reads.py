@@ -10,6 +10,7 @@ from peerd.operate.check.components import versions
 from peerd.operate.join.checks import name_from
 from tests.support.builders import checked_facts as facts
 from tests.support.fakes.running_istio import Meshes, recorded, self_signed
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, refusal, succeed
 
 CHECK = "check --precheck --contexts east,west"
@@ -189,14 +190,14 @@ def test_clusters_of_different_families_join_if_the_network_translates(meshes, t
     add(meshes, "east")
     add(meshes, "west", with_families("IPv6"))
     assert "only IPv6" in refusal(meshes, f"{JOIN} --generate --dir {tmp_path}")
-    assert "calls need a translation" in succeed(meshes, f"{JOIN} --force")
+    assert says(succeed(meshes, f"{JOIN} --force"), "join.needs-translation")
 
 
 def test_a_gateway_that_runs_is_judged_by_its_address(meshes):
     add(meshes, "east", with_families("IPv4", "IPv6"))
     succeed(meshes, JOIN.replace("east,west", "east"))
     add(meshes, "west", with_families("IPv6"))
-    assert "the gateway of east has only IPv4" in refusal(meshes, JOIN)
+    assert says(refusal(meshes, JOIN), "join.one-family", "east", "IPv4")
 
 
 def test_the_precheck_reports_all_obstacles_in_one_run(meshes):
@@ -207,9 +208,9 @@ def test_the_precheck_reports_all_obstacles_in_one_run(meshes):
     output = meshes.run(f"check --precheck --contexts {one},north,{two}").output
     for words in ("would undo", "no GLOBAL rule", "1.27.8: is not", "TLS 1.2", "only IPv6", "not valid YAML"):
         assert words in output
-    assert "cannot be a cluster's name" not in output
+    assert not says(output, "join.bad-name")
     error = refusal(meshes, JOIN.replace("east,west", f"{one},{two}"))
-    assert ("cannot be a cluster's name" in error, "would undo" in error) == (True, True)
+    assert (says(error, "join.bad-name"), "would undo" in error) == (True, True)
 
 
 def test_the_precheck_names_a_command_that_works_with_the_contexts_of_a_cloud(meshes):
@@ -218,7 +219,7 @@ def test_the_precheck_names_a_command_that_works_with_the_contexts_of_a_cloud(me
     output = succeed(meshes, f"check --precheck --contexts {','.join(contexts)}")
     words = shlex.split(output.partition("next: peerd ")[2].splitlines()[0])
     assert [word for word in words if "=" in word] == [f"{contexts[0]}=shop", f"{contexts[1]}=shop-2"]
-    assert "Peers will call this cluster shop-2" in succeed(meshes, " ".join([*words, "--dry-run"]))
+    assert says(succeed(meshes, " ".join([*words, "--dry-run"])), "join.new-name", "shop-2")
     assert not any(cluster.releases for cluster in clusters)
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.fakes.running_istio import Meshes, recorded, self_signed
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, LEAVE, apart, flags, steps, succeed
 
 AMBIENT = "PILOT_ENABLE_AMBIENT"
@@ -27,8 +28,8 @@ def test_istiod_gets_the_flag_for_ambient_and_the_gateway_the_port_for_sidecars(
     assert east.releases["peering"]["eastwest"]["sidecars"] is True
     assert "sidecars" not in meshes.clusters["west"].releases["peering"]["eastwest"]
     assert "Restart the ztunnels" not in steps(output)
-    assert "east: restart the Pods with a sidecar before you share a Service" in output
-    assert "nothing to do" in succeed(meshes, "join --contexts east,west")
+    assert says(output, "join.restart-sidecars", "east")
+    assert says(succeed(meshes, "join --contexts east,west"), "join.nothing-to-do")
     succeed(meshes, LEAVE)
     assert AMBIENT not in flags(east)
 

@@ -16,6 +16,7 @@ from peerd.operate.overview import Certificate, Certificates
 from peerd.publish.link_manifests import link_name
 from tests.support.builders.cards import ISSUER, ROOT, card, gateway, overview
 from tests.support.fakes.fake_objects import FakeObjects
+from tests.support.wording import raises_saying, says
 
 EMPTY = SimpleNamespace(client=KubeClient(FakeObjects()))
 
@@ -38,7 +39,7 @@ def side(**changed):
 
 def test_clusters_that_can_never_connect_are_refused():
     check(side(), card())
-    with pytest.raises(NotDoneError, match='both clusters have the id "east"'):
+    with raises_saying(NotDoneError, "link.same-id", "east"):
         check(side(), card("east"))
 
 
@@ -49,11 +50,9 @@ def test_link_goes_into_the_namespace_of_the_peers_gateway_if_it_counts_there():
     only_mesh = GatewayNamespaces((), ("mesh",), ("mesh",))
     moved = side(system_namespace="mesh", gateway_namespaces=only_mesh)
     assert choose_namespace(moved, card(), "") == "mesh"
-    with pytest.raises(
-        NotDoneError, match=r"links work only in istio-system, istio-eastwest; .* add shop to"
-    ):
+    with pytest.raises(NotDoneError, match=r"istio-system, istio-eastwest; .* shop "):
         choose_namespace(side(), card(), "shop")
-    with pytest.raises(NotDoneError, match=r"add edge to gateways.trustedNamespaces"):
+    with pytest.raises(NotDoneError, match=r" edge .*gateways.trustedNamespaces"):
         choose_namespace(side(mode=RunMode.ADDON), card(gateway=gateway(namespace="edge")), "")
 
 
@@ -134,8 +133,8 @@ def test_link_works_if_all_three_conditions_are_true_of_its_present_state():
     assert (
         problem_of(status(PeerConnected="False")) == "gloo.solo.io/PeerConnected is False: PeerConnected says"
     )
-    assert "is not known yet" in problem_of(status(PeerDataPlaneProgrammed=""))
-    assert "is not known yet" in problem_of({})
+    assert says(problem_of(status(PeerDataPlaneProgrammed="")), "link.not-known-yet")
+    assert says(problem_of({}), "link.not-known-yet")
     old = status()
     old["status"]["conditions"][0]["observedGeneration"] = 1
     assert "older state" in problem_of(old)
@@ -145,7 +144,7 @@ def test_link_works_if_all_three_conditions_are_true_of_its_present_state():
 def test_a_card_without_an_issuer_cannot_be_pinned(issuer):
     certificates = CertificatesCard(issuer, (ROOT,))
     assert "peering.peerd.io/issuer-sha256" not in annotations(certificates=certificates)
-    with pytest.raises(NotDoneError, match=r'"west" cannot be pinned: certificates\.issuer'):
+    with raises_saying(NotDoneError, "link.no-issuer", "west", "certificates.issuer"):
         annotations(pin=True, certificates=certificates)
 
 

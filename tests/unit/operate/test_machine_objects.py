@@ -12,6 +12,7 @@ from peerd.operate.machines import work
 from peerd.operate.machines.objects import Machine, Port
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.storage import Definition
+from tests.support.wording import raises_saying
 
 PORTS = (Port("http", 80, 8080),)
 
@@ -148,7 +149,7 @@ async def test_an_object_of_a_deployment_tool_is_deleted_there(operator):
 async def test_the_folder_of_a_machine_in_another_namespace_is_not_overwritten(operator):
     await operator.add("legacy")
     before = (operator.folder / "legacy" / "ztunnel.env").read_text()
-    with pytest.raises(NotDoneError, match="is the folder of shop/legacy; name another one with --dir"):
+    with raises_saying(NotDoneError, "machine.other-folder", "shop/legacy"):
         await operator.add("legacy", namespace="bank")
     assert (operator.folder / "legacy" / "ztunnel.env").read_text() == before
     assert not operator.server.objects("Namespace").get(("", "bank"))
@@ -197,7 +198,7 @@ async def test_generated_manifests_hold_only_what_is_the_machines_alone(operator
     await operator.add("legacy")
     assert await generated("shop", "legacy") == before
     operator.put("networking.istio.io/v1", "WorkloadEntry", {"name": "legacy-machine", "namespace": "shop"})
-    with pytest.raises(NotDoneError, match="is not this machine's"):
+    with raises_saying(NotDoneError, "machine.not-its-own"):
         await generated("shop", "legacy")
 
 
@@ -205,6 +206,6 @@ async def test_two_machines_cannot_have_one_address(operator):
     await operator.add("one", address="192.0.2.1")
     await operator.add("one", address="192.0.2.1")
     for fields in ({"ports": ()}, {"namespace": "sales"}, {"network": "vm-net"}):
-        with pytest.raises(NotDoneError, match="is the address of machine shop/one"):
+        with raises_saying(NotDoneError, "machine.address-taken", "shop/one"):
             await operator.add("two", address="192.0.2.1", **fields)
     await operator.add("caller", address="192.0.2.1", network="vm-net", ports=())

@@ -17,6 +17,7 @@ from tests.support.builders.cards import overview
 from tests.support.builders.kube_objects import deployment, kube_object
 from tests.support.rigs.derived import derive
 from tests.support.rigs.machine_scripts import Scripts
+from tests.support.wording import raises_saying
 
 PORTS = (Port("http-web", 80, 8080), Port("tcp-9", 9, 9))
 
@@ -152,7 +153,7 @@ async def test_a_load_balancer_for_the_ztunnel_port_is_found(
 
 async def test_a_cluster_with_an_external_ca_takes_no_machine(monkeypatch):
     monkeypatch.setattr(work, "read_overview", AsyncMock(return_value=overview(ca_address="ca:443")))
-    with pytest.raises(NotDoneError, match="the CA at ca:443 signs in this cluster"):
+    with raises_saying(NotDoneError, "machine.external-ca", "ca:443"):
         await work.plan(SimpleNamespace(context="east"), None)
 
 

@@ -23,6 +23,7 @@ from tests.support.builders.cards import overview
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.server import Definition
+from tests.support.wording import says
 
 PEERD = {"app.kubernetes.io/name": "peerd"}
 
@@ -113,7 +114,7 @@ def test_a_ztunnel_in_an_unknown_namespace_is_reported_with_the_option_that_admi
     moved = facts.cluster("east", ztunnel_pods=(of_tenant(facts.pod("ztunnel-a")),))
     checked = without_tenants(moved, frozenset({"istio-system"}))
     _, finding = facts.one(components.pods(checked, facts.mesh(checked)))
-    assert "if the one in a-team is yours, add its namespace to --system-namespace" in finding.fix
+    assert says(finding.fix, "check.foreign-ztunnel", "a-team")
 
 
 @pytest.mark.parametrize(

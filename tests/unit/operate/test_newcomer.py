@@ -18,6 +18,7 @@ from tests.support.rigs.addon import mesh_of, ours
 from tests.support.rigs.clusters import put
 from tests.support.rigs.documented import ROOT
 from tests.support.rigs.newcomer import again, fixes, next_command, readme, status_of
+from tests.support.wording import says
 from tests.unit.operate.joining import apart, flags, refusal, succeed
 
 CHECK, JOIN = (readme(f"peerd {name}")[0].removeprefix("peerd ") for name in ("check", "join"))
@@ -39,7 +40,7 @@ def test_before_join_check_and_status_name_the_command_that_works(meshes):
     with_ztunnel(*apart(meshes))
     output = succeed(meshes, CHECK)
     assert meshes.writes == 0
-    assert "east, west: istiod needs AMBIENT_ENABLE_MULTI_NETWORK" in output
+    assert says(output, "check.needs-flag", "east, west", "AMBIENT_ENABLE_MULTI_NETWORK")
     assert "no Pod of peerd" not in output
     command = output.partition("next: peerd ")[2].splitlines()[0]
     assert command == re.sub(r"--image \S+", "--image IMAGE", JOIN), "it has the README's flags"
@@ -105,7 +106,7 @@ def test_a_missing_flag_and_no_load_balancer(meshes, monkeypatch, problem, wait)
     assert flags(east)["AMBIENT_ENABLE_MULTI_NETWORK"] == "true"
     assert (east.reached(), west.reached()) == ({"west"}, {"east"})
     assert "dataplaneServiceTypes" not in east.releases["peering"]["eastwest"]
-    assert succeed(meshes, JOIN).endswith("There is nothing to do.\n"), "later runs keep the node ports"
+    assert says(succeed(meshes, JOIN), "join.nothing-to-do"), "later runs keep the node ports"
 
 
 @pytest.mark.parametrize("problem", ["", QUOTA], ids=["pending", "quota"])

@@ -17,6 +17,7 @@ from peerd.operate.overview import BASICS, OVERVIEW
 from peerd.operate.pages import OtherVersionError
 from tests.support.builders.checked_facts import cluster, mesh, overview, replica
 from tests.support.builders.page_facts import NAMES, SHARED
+from tests.support.wording import raises_saying, says
 
 
 def leaves(tree, path=()):
@@ -56,12 +57,12 @@ def lines_with(**content):
 def test_a_page_of_another_form_is_unknown_and_ends_no_report(page):
     lines = lines_with(**{page: [{"new": 1}]}).values()
     assert max(line.level for line in lines) is Level.UNKNOWN
-    assert f"too old or too new for this command (page {page}:" in str(lines)
+    assert says(str(lines), "check.other-form", page)
 
 
 @pytest.mark.parametrize("version", ["0.1.0", "0.11.0"])
 def test_a_release_before_the_oldest_one_is_refused_with_the_step(version):
-    with pytest.raises(OtherVersionError, match=r"first bring all clusters to 0\.12\.0"):
+    with raises_saying(OtherVersionError, "join.too-old", "0.12.0"):
         BASICS.decode(overview("east", version=version))
 
 

@@ -9,6 +9,7 @@ from peerd.identity.rotation import Obstacle
 from peerd.transport.tls import public_key_sha256
 from tests.support.fakes.running_istio import Meshes, ca_files, root, root_pem, secret
 from tests.support.rigs.documented import commands
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, refusal, steps, succeed
 
 ROTATE = "certs rotate --clusters east"
@@ -48,18 +49,18 @@ def test_a_step_needs_a_yes_and_goes_on_after_an_interruption(meshes):
     assert (meshes.run(line, answer="n").exit_code, meshes.writes) == (1, 0)
     assert meshes.run(line, fail_at=2).exit_code
     assert steps(succeed(meshes, line)) == ["Restart istiod"]
-    assert "nothing to do" in succeed(meshes, line)
+    assert says(succeed(meshes, line), "join.nothing-to-do")
 
 
 def test_no_step_is_taken_that_would_break_calls_or_be_undone(meshes):
     (east,) = apart(meshes, "east")
-    assert "add it first" in refusal(meshes, f"{ROTATE} --issuer new-root")
+    assert says(refusal(meshes, f"{ROTATE} --issuer new-root"), "certs.add-first")
     assert f"which are {OLD}" in refusal(meshes, f"{ROTATE} --remove-root new-root")
     succeed(meshes, f"{ROTATE} --add-root new-root")
-    assert "switch the issuer first" in refusal(meshes, f"{ROTATE} --remove-root {OLD} --force")
+    assert says(refusal(meshes, f"{ROTATE} --remove-root {OLD} --force"), "certs.switch-first")
     meshes.obstacles = (Obstacle("west", "lacks the root", "add it"),)
-    assert "west: lacks the root" in refusal(meshes, f"{ROTATE} --issuer new-root")
+    assert says(refusal(meshes, f"{ROTATE} --issuer new-root"), "certs.lacks-root", "west")
     east.api.put(
         secret("cacerts", ca_files("east"), ownerReferences=[{"kind": "ExternalSecret", "name": "ca"}])
     )
-    assert "belongs to ExternalSecret ca" in refusal(meshes, f"{ROTATE} --add-root new-root")
+    assert says(refusal(meshes, f"{ROTATE} --add-root new-root"), "join.ca-owned", "ExternalSecret ca")

@@ -15,6 +15,7 @@ from peerd.transport.tls import public_key_sha256
 from tests.support.builders import cas
 from tests.support.builders.cards import ISSUER, ROOT, card, overview
 from tests.support.rigs.clusters import put
+from tests.support.wording import raises_saying
 
 THEIRS, FORGED = cas.ca("theirs").certificate, cas.ca("theirs").certificate
 KEY = public_key_sha256(THEIRS)
@@ -59,15 +60,15 @@ def test_roots_in_the_mesh_configuration_still_link_and_add_no_placeholder():
 @pytest.mark.parametrize("domain", ["partner.org", "cluster.local"])
 def test_another_root_must_be_approved_by_its_key(domain):
     other = partner(domain=domain)
-    with pytest.raises(NotDoneError, match=rf"--approve-root {KEY}. That root can then sign any identity"):
+    with raises_saying(NotDoneError, "link.approve-root", KEY):
         plan_trust(side(TrustedDomain(domain)), other, Consent(domains=True))
     assert entries(plan_trust(side(), other, APPROVAL)) == [(domain, KEY)]
 
 
 def test_a_card_cannot_pass_another_root_for_the_approved_one():
-    with pytest.raises(NotDoneError, match="does not trust the root"):
+    with raises_saying(NotDoneError, "link.root-not-trusted"):
         plan_trust(side(), partner(FORGED), APPROVAL)
-    with pytest.raises(NotDoneError, match="no cluster or card has this root"):
+    with raises_saying(NotDoneError, "link.no-such-root"):
         check_consent(APPROVAL, [partner(FORGED)])
 
 
@@ -84,5 +85,5 @@ def test_what_cannot_be_listed_is_explained(here, other, words):
 
 
 def test_a_root_cannot_be_approved_where_an_external_ca_signs():
-    with pytest.raises(NotDoneError, match="add it to the roots that the CA at ca:443 distributes"):
+    with raises_saying(NotDoneError, "link.external-ca", "ca:443"):
         plan_trust(side(ca_address="ca:443"), partner(), APPROVAL)

@@ -8,6 +8,7 @@ from peerd.operate.links import Link, Side
 from peerd.operate.pages import ClusterRow, NameRow
 from peerd.operate.unlink import Effect, _check_owner, effect, sentences
 from tests.support.builders.cards import card, overview
+from tests.support.wording import says
 
 WEST, NORTH = "istio-system/to-west", "istio-system/to-north"
 
@@ -60,7 +61,8 @@ def test_sentences_name_every_name_that_ends():
         "    c",
         "  names that stay: 1 (served by east, north)",
     ]
-    assert sentences(side, links, Effect())[1:] == ["  it serves no names"]
+    (only,) = sentences(side, links, Effect())[1:]
+    assert says(only, "link.no-names")
 
 
 async def test_an_automatic_link_is_left_to_peerd():

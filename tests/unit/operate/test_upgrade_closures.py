@@ -10,6 +10,7 @@ from tests.support.builders.attached import SERVER, TO_SERVICE, policy, waypoint
 from tests.support.builders.kube_objects import HTTP, namespace, service
 from tests.support.fakes.running_istio import Meshes
 from tests.support.rigs.two_waypoints import BOUND, GLOBAL
+from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, succeed
 
 UPGRADE = JOIN.replace("peerd:1", "peerd:2") + " --dry-run"
@@ -39,9 +40,9 @@ def test_the_plan_lists_what_a_cluster_with_fewer_rules_would_close(monkeypatch)
     west.api.put(policy(TO_SERVICE | {"name": "ported"}, name="ported", ports=["80"]))
 
     plan = " ".join(succeed(meshes, UPGRADE).split())
-    assert "west: the upgrade stops or moves calls of Service/shop/ported" in plan
+    assert says(plan, "join.upgrade-stops", "west", "Service/shop/ported")
     assert (plan.count("the upgrade stops"), meshes.writes) == (1, 0)
-    assert "west was not read" in " ".join(succeed(meshes, UPGRADE.replace("east,west", "east")).split())
+    assert says(succeed(meshes, UPGRADE.replace("east,west", "east")), "join.not-read", "west")
     shown.append(ClosedProblem.PortClosedToPeers("Service/shop/ported", "", *"abcd"))
     shown.append(ClosedProblem.RuleMissesPeers("Service/shop/ported", "", *"abc"))
     assert "the upgrade stops" not in succeed(meshes, UPGRADE), "it is closed already"

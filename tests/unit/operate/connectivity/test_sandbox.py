@@ -7,6 +7,7 @@ from peerd.operate.connectivity.sandbox import Sandbox
 from peerd.operate.errors import NotDoneError
 from tests.support.builders.kube_objects import condition
 from tests.support.rigs.virtual import virtual
+from tests.support.wording import raises_saying
 from tests.unit.operate.connectivity.members import member
 
 
@@ -73,7 +74,7 @@ async def test_what_is_left_behind_is_said():
     api.namespace["status"] = {
         "conditions": [condition("NamespaceContentRemaining", message="1 Pod remains")]
     }
-    with pytest.raises(NotDoneError, match="has not removed it in 120 s: 1 Pod remains"):
+    with raises_saying(NotDoneError, "test.not-removed", 120, "1 Pod remains"):
         await box.wait_until_gone(120)
 
 
@@ -83,7 +84,5 @@ async def test_an_image_that_cannot_be_pulled_is_named():
     state = {"waiting": {"reason": "ImagePullBackOff", "message": "access denied"}}
     status = {"containerStatuses": [{"image": "peerd:1", "state": state}]}
     api.pods = [{"metadata": {"name": name}, "status": status} for name in ("client", "server", "neighbour")]
-    with pytest.raises(
-        NotDoneError, match=r"after 60 s \(--wait\): cannot pull the image peerd:1: access denied"
-    ):
+    with raises_saying(NotDoneError, "test.cannot-pull", 60, "peerd:1", "access denied"):
         await box.wait_for_pods(60)

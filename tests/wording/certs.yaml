@@ -1,0 +1,3 @@
+add-first: add it first
+lacks-root: '{0}: lacks the root'
+switch-first: switch the issuer first
