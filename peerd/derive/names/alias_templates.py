@@ -1,6 +1,6 @@
 """Aliases of global services: host names made from a segment's templates (decisions D23, D25).
 
-A template is text with the placeholders `{service}`, `{namespace}`, `{labels['k']}` and `{annotations['k']}`.
+A template is text with the variables `{service}`, `{namespace}`, `{labels['k']}` and `{annotations['k']}`.
 The exporting cluster makes the names, because no other cluster knows the Service. An importing cluster
 accepts a name only if a template of its own Segment can make that name. So a peer cannot choose arbitrary
 names.
@@ -13,7 +13,7 @@ from peerd.derive import labels
 from peerd.model.kube.istio import Segment
 from peerd.model.record import Record
 
-_PLACEHOLDER = re.compile(r"\{(?:(service|namespace)|(labels|annotations)\['([^'{}]+)'\])\}")
+_VARIABLE = re.compile(r"\{(?:(service|namespace)|(labels|annotations)\['([^'{}]+)'\])\}")
 _LABEL = "[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?"
 _HOST = re.compile(rf"{_LABEL}(?:\.{_LABEL})*")
 _ANY_VALUE = r"[-.a-z0-9]+"
@@ -40,10 +40,10 @@ def check_template(pattern: str) -> str:
     """Return what is wrong with a template. Return an empty text if it is valid."""
     if not pattern:
         return "is empty"
-    rest = _PLACEHOLDER.sub("x", pattern)
+    rest = _VARIABLE.sub("x", pattern)
     if "{" in rest or "}" in rest:
         known = "{service}, {namespace}, {labels['…']} and {annotations['…']}"
-        return f"{pattern!r} has an unknown placeholder; you can use {known}"
+        return f"{pattern!r} has an unknown variable; you can use {known}"
     return "" if is_host(rest) else f"{pattern!r} does not make a host name"
 
 
@@ -102,16 +102,16 @@ def accept_aliases(
 def _fill_in(pattern: str, service: TemplateValues) -> str | None:
     is_complete = True
 
-    def value(placeholder: re.Match[str]) -> str:
+    def value(variable: re.Match[str]) -> str:
         nonlocal is_complete
-        word, mapping, key = placeholder.groups()
+        word, mapping, key = variable.groups()
         if word is not None:
             return service.name if word == "service" else service.namespace
         values = service.labels if mapping == "labels" else service.annotations
         is_complete = is_complete and key in values
         return values.get(key, "")
 
-    host = _PLACEHOLDER.sub(value, pattern)
+    host = _VARIABLE.sub(value, pattern)
     return host if is_complete else None
 
 
@@ -120,9 +120,9 @@ def _expression(pattern: str, service: TemplateValues) -> str:
     known = {"service": re.escape(service.name), "namespace": re.escape(service.namespace)}
     parts: list[str] = []
     end = 0
-    for placeholder in _PLACEHOLDER.finditer(pattern):
-        parts += re.escape(pattern[end : placeholder.start()]), known.get(placeholder[1], _ANY_VALUE)
-        end = placeholder.end()
+    for variable in _VARIABLE.finditer(pattern):
+        parts += re.escape(pattern[end : variable.start()]), known.get(variable[1], _ANY_VALUE)
+        end = variable.end()
     return "".join((*parts, re.escape(pattern[end:])))
 
 

@@ -23,7 +23,7 @@ SERVICE = TemplateValues("reviews", "shop", {"tier": "front", "public": "yes"}, 
         ("fixed.example.org", "fixed.example.org"),
     ],
 )
-def test_each_placeholder_is_filled_in(pattern, host):
+def test_each_variable_is_filled_in(pattern, host):
     assert make_aliases([AliasTemplate(pattern, ())], SERVICE, reserved=RESERVED) == (host,)
     hosts = [host, "other.example.net"]
     assert accept_aliases([AliasTemplate(pattern, ())], SERVICE, hosts, reserved=RESERVED) == (host,)

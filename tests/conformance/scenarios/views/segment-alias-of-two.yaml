@@ -39,7 +39,7 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Segment/istio-system/acme:
-      - '''{oops}.x'' has an unknown placeholder; you can use {service}, {namespace}, {labels[''…'']} and {annotations[''…'']}'
+      - '''{oops}.x'' has an unknown variable; you can use {service}, {namespace}, {labels[''…'']} and {annotations[''…'']}'
       Service/shop/reviews:
       - alias www.acme.example leads to shop/reviews here, but to shop/other in cluster east
   east:
@@ -82,7 +82,7 @@ start:
         - spiffe://cluster.local/ns/shop/sa/other
     told:
       Segment/istio-system/acme:
-      - '''{oops}.x'' has an unknown placeholder; you can use {service}, {namespace}, {labels[''…'']} and {annotations[''…'']}'
+      - '''{oops}.x'' has an unknown variable; you can use {service}, {namespace}, {labels[''…'']} and {annotations[''…'']}'
       Service/shop/other:
       - alias www.acme.example leads to shop/other here, but to shop/reviews in cluster west
 the older one gives it up:
@@ -128,7 +128,7 @@ the older one gives it up:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Segment/istio-system/acme:
-      - '''{oops}.x'' has an unknown placeholder; you can use {service}, {namespace}, {labels[''…'']} and {annotations[''…'']}'
+      - '''{oops}.x'' has an unknown variable; you can use {service}, {namespace}, {labels[''…'']} and {annotations[''…'']}'
   east:
     services:
       shop/other.shop.mesh.acme:
@@ -169,4 +169,4 @@ the older one gives it up:
         - spiffe://cluster.local/ns/shop/sa/other
     told:
       Segment/istio-system/acme:
-      - '''{oops}.x'' has an unknown placeholder; you can use {service}, {namespace}, {labels[''…'']} and {annotations[''…'']}'
+      - '''{oops}.x'' has an unknown variable; you can use {service}, {namespace}, {labels[''…'']} and {annotations[''…'']}'
