@@ -5,6 +5,7 @@ Each page names its source in a comment. Some pages are written by hand, apart f
 
 import re
 import sys
+from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import Path
 from string import Formatter
@@ -61,7 +62,8 @@ name one of [the last](#guards-against-faulty-or-hostile-input).
 
 ### Guards against faulty or hostile input
 
-If one is reached for long, look for the client, peer or object in `peerd check` and in peerd's log.
+The metric `peerd_limit` has their values. Look for the client, peer or object that reaches one in
+`peerd check` and in peerd's log.
 
 {guards}
 
@@ -258,9 +260,12 @@ def _limits_page() -> str:
     alerts = (_HERE.parent / "manifests/charts/peerd/files/alerts.yaml").read_text("utf-8")
     (silent,) = re.findall(r'peerd_limit_hits_total{limit!~"(.+?)"', alerts)
     known = {*silent.split("|"), *(limit.name for group in _REACHABLE_LIMITS.values() for limit in group)}
-    guards = (limit for limit in sorted(limits.LIMITS) if limit.name not in known)
+    guards = defaultdict(list)  # by their effect
+    for limit in sorted(limits.LIMITS):
+        if limit.name not in known:
+            guards[limit.effect].append(f"`{limit.name}`")
     return _LIMITS_PAGE.format(
-        guards="\n".join(f"- `{to.name}`, **{to.value:,} {to.unit}.** {to.effect}" for to in guards),
+        guards="\n".join(f"- {', '.join(names)}: {effect}" for effect, names in guards.items()),
         reachable="\n\n".join(f"### {title}\n\n{_list(group)}" for title, group in _REACHABLE_LIMITS.items()),
         gateway_limits=_list(_REACHABLE_GATEWAY_LIMITS),
     )
@@ -272,7 +277,9 @@ def _list(group: Iterable[Limit]) -> str:
 
 def _limit(limit: Limit) -> str:
     metric = f" Metric: {limit.envoy_metric}." if limit.envoy_metric else ""
-    return f"- `{limit.name}`, **{limit.value:,} {limit.unit}.** {limit.effect} {limit.reason}{metric}"
+    scope = re.match(r"(It counts|Counts|Applies) .*?\.(?= |$)", limit.reason)
+    effect = f"{limit.effect} {scope[0]}" if scope else limit.effect
+    return f"- `{limit.name}`, **{limit.value:,} {limit.unit}.** {effect}{metric}"
 
 
 def _area(area: type[Area]) -> str:

@@ -106,7 +106,7 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "HOST:PORT",
-            "The address of istiod's certificate service, for peerd's certificate in modes addon and beside.",
+            "The address of istiod's certificate service, for peerd's certificate in mode addon.",
             "istiod.istio-system.svc:15012",
             default="istiod's Service in the system namespace, port 15012",
             kind="target",
@@ -406,7 +406,7 @@ class ServeConfig(Record, frozen=True):
             "An external CA that speaks Istio's protocol. peerd and its gateways get their certificates"
             " there. peerd then has no signing key, and writes no roots. This overrides istiod-addr.",
             "cert-manager-istio-csr.cert-manager.svc:443",
-            default="peerd is the CA; in modes addon and beside, istiod is",
+            default="peerd is the CA; in mode addon, istiod is",
             kind="target",
         ),
     ] = ""
