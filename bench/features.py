@@ -200,8 +200,9 @@ async def _measure(root: Path, seed: int, services: int, blocks: int) -> dict[st
                 print(f"{services * blocks} Services and {len(links)} links in mode {mode}", flush=True)
                 async with ours.running(mode) as peerd:
                     await ours.settle(peerd)
-                    rows = Bench(ours, peers, peerd, mode).rows(edits)
-                    costs |= {f"{mode}-{name}": cost async for name, cost in rows}
+                    async for name, cost in Bench(ours, peers, peerd, mode).rows(edits):
+                        print(f"  {name}: {1000 * cost.cpu:.1f} ms of CPU time", flush=True)
+                        costs[f"{mode}-{name}"] = cost
     return costs
 
 
