@@ -27,7 +27,7 @@ from peerd.identity import ca_create
 from peerd.operate.trees import Tree
 from peerd.transport.tls import TlsMaterial
 from tests.support.apiserver import ApiServer
-from tests.support.builders import identities
+from tests.support.builders import cas, identities
 from tests.support.builders.kube_objects import (
     HTTP,
     NODE,
@@ -108,7 +108,7 @@ class KubeCluster:
         self.root = root
         self.replicas: dict[str, Replica] = {}
         self.operator_token = ""
-        self._issuer = issuer
+        self._ca = ca_create.make_cluster_ca(issuer, name, time.time()) if issuer else {}
         self.flags = flags
         self.gateway_port = 0
         self._ca_files = dict(ca_files or {})
@@ -132,8 +132,8 @@ class KubeCluster:
         self.kubeconfig = rbac.install(self.api)
         labels = {"topology.istio.io/network": f"{self.name}-net"}
         admin.patch(namespace(SYSTEM), {"metadata": {"labels": labels}})
-        if self._issuer is not None:
-            files = ca_create.make_cluster_ca(self._issuer, self.name, time.time()) | self._ca_files
+        if self._ca:
+            files = self._ca | self._ca_files
             data = {file: base64.b64encode(text).decode() for file, text in files.items()}
             admin.create(kube_object("Secret", "cacerts", SYSTEM, data=data))
         admin.create(kube_object("Node", NODE, labels={"topology.kubernetes.io/region": self.name}))
@@ -210,7 +210,7 @@ class KubeCluster:
         self, account: str = "istio-eastwest", domain: str = "cluster.local", namespace: str = SYSTEM
     ) -> None:
         """Answer peers' probes on `gateway_port`, in place of an Envoy."""
-        ca = identities.cluster_bundle(self._issuer, self.name)
+        ca = cas.bundle_of(self._ca, time.time())
 
         def certificate(where: str, name: str) -> TlsMaterial:
             material: TlsMaterial = identities.material(ca, f"spiffe://{domain}/ns/{where}/sa/{name}")
