@@ -132,6 +132,7 @@ class FederatedService(Record, frozen=True):
     pods_unready: bool = False  # it has Pods, but none that is ready and that peers can call
     # Only if some endpoints of `capacity` lack a port: the same by their ports.
     port_sets: tuple[PortSet, ...] = ()
+    new_ports: tuple[int, ...] = ()  # a rollout adds them, so the endpoints without them count too
 
     @property
     def declared_ports(self) -> frozenset[int]:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.port_order import PortOrder, order_of_peer
+from peerd.derive.local.port_order import PortOrder, main_first, order_of_peer
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.scoped_services import ScopedService
@@ -33,6 +33,7 @@ class Offer(NamedTuple):
     served: Ports
     sets: Sequence[PortSet]
     of_each_pod: Ports | None  # the ports that all its main Pods have; None if a gateway chooses by port
+    new_ports: Sequence[int]  # those that a rollout is adding there
     closed: Sequence[int] = ()
 
     @property
@@ -131,16 +132,18 @@ class PortPlans(ABC):
             self._own.serving(ctx, service, key),
             self._names.accepted.main_ports.own_order(ctx, service),
         )
-        order = own | order_of_peer(name.ports) | own
         offers = self._offers(ctx, name, local, ordinary)
         best = min((to.backend.priority for to in offers if to.served), default=None)
         working = [
             to for to in offers if to.backend.priority[0] < Rank.BLOCKED or to.backend.priority == best
         ]
         served = frozenset[int]().union(*(to.served for to in working))
-        if (main := next((port for port in order if port in served), None)) is None:
+        new = {port for to in working for port in to.new_ports}
+        if not (order := main_first(served, new, own, order_of_peer(name.ports))):
             return PortPlan(0)
-        return self._choose(ctx, name, Offers(offers, working, served, order, main, local, ordinary))
+        return self._choose(
+            ctx, name, Offers(offers, working, served, order, next(iter(order)), local, ordinary)
+        )
 
     @abstractmethod
     def _choose(self, ctx: Context, name: GlobalName, found: Offers) -> PortPlan:
@@ -161,11 +164,12 @@ class PortPlans(ABC):
         for to in self._names.imports_of(ctx, name.key):
             backend = self._backends.get(ctx, to, name.key)
             if backend and backend.pods and backend.verdict is not Verdict.CLOSED:
-                each = to.main_ports if to.is_direct else None
+                each, sets = to.main_ports if to.is_direct else None, to.service.port_sets
                 offers.append(
-                    Offer(backend, ports & to.usable_ports, to.service.port_sets, each, to.closed_ports)
+                    Offer(backend, ports & to.usable_ports, sets, each, to.service.new_ports, to.closed_ports)
                 )
         if local is not None:
             served, each = exports.served_ports(ctx, local), exports.main_ports(ctx, local)
-            offers.append(Offer(Backend(OWN_CLUSTER, self._cluster), ports & served, (), ports & each))
+            own, new = Backend(OWN_CLUSTER, self._cluster), exports.new_ports(ctx, local)
+            offers.append(Offer(own, ports & served, (), ports & each, new))
         return offers

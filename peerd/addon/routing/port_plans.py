@@ -81,6 +81,7 @@ def _main_port(
 
     Our Pods may be workers if they lack the *first* served port. So peers replace them, if all Services list
     that port, the peers serve our *common* ports too, and the *weighted* clusters do not include both sides.
+    A peer that should stand by replaces nobody.
     """
     own = next((to for to in offers if to.link == OWN_CLUSTER), None)
     ours = [port for port in order if own and port in (own.of_each_pod or ()) and not order[port]]
@@ -90,9 +91,14 @@ def _main_port(
         rivals, ours = [to for to in offers if first in to.served], [port for port in ours if port in common]
         undrained = (to.backend.cluster for to in rivals if to.backend.keeps == WHOLE)  # never rounded away
         is_split = own.backend.cluster in weighted and any(cluster in weighted for cluster in undrained)
-        if not ours or (first in common and not is_split and all(to.served >= {*ours} for to in rivals)):
+        fit = (to.served >= {*ours} and not _stands_by(to) for to in rivals)
+        if not ours or (first in common and not is_split and all(fit)):
             return first
     return max(ours, key=lambda port: sum(port in to.served for to in offers))
+
+
+def _stands_by(to: Offer) -> bool:
+    return any(each.verdict >= Verdict.STANDBY for each in (to.backend, *to.backend.dangers))
 
 
 def _failing_ports(to: Offer, served: Ports, ours: Offer | None, ordinary: ServiceInfo | None) -> Ports:

@@ -6,18 +6,22 @@ them does not run for each Pod of a large service (decision D3).
 
 from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum, auto
+from itertools import takewhile
 from typing import Any, TypeVar
 
 from peerd.derive.exports.ready_endpoints import ReadyEndpoints
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.pod_facts import PodFacts, PodShape
+from peerd.derive.local.port_order import order_of_own
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, takes_names
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, ports_in, takes_names
 from peerd.model import keys
 from peerd.model.address import NetworkMode, ServicePorts, Withheld, Workload
 from peerd.model.record import Record
 
 K = TypeVar("K")
+_REVISIONS = "pod-template-hash", "rollouts-pod-template-hash", "controller-revision-hash"
 
 
 class Kind(Record, frozen=True, order=True):
@@ -74,8 +78,7 @@ class EndpointKinds:
         pods: Collection[str, PodFacts],
         endpoints: Endpoints,
     ) -> None:
-        self._endpoints = endpoints
-        self.ready = ReadyEndpoints(engine, workloads, endpoints)
+        self._endpoints, self._pods = endpoints, pods
         # Nearly all workloads have a ztunnel. Rules about the others read only this small table.
         self.without_ztunnel = engine.filter(
             "workloads without a ztunnel", workloads, lambda workload: not has_ztunnel(workload)
@@ -88,6 +91,40 @@ class EndpointKinds:
         self.kinds = _by_service(engine, kinds, lambda kind: kind.entry.service)
         self.owners = _by_service(engine, owners, lambda owner: owner.service)
         self.templates = _by_service(engine, templates, lambda template: template.service)
+        scoped = (endpoints.global_services.scoped,)
+        named = engine.filter("services with a named port among several", scoped, _may_differ)
+        uneven = engine.derive_many(
+            "services whose endpoints differ in the first port", named, self._if_uneven
+        )
+        self._members = engine.index("their endpoints", workloads, _services, wanted=uneven)
+        new_ports = engine.derive("ports that a rollout adds", uneven, self._new_ports)
+        self.ready = ReadyEndpoints(engine, workloads, endpoints, new_ports)
+
+    def _if_uneven(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, tuple[int, ...]]:
+        """Return a service's ports, apart from metrics, if its endpoints differ in the first of these."""
+        order = tuple(port for port, is_metrics in order_of_own(scoped.info).items() if not is_metrics)
+        kinds = (
+            {to.service_port for to in kind.entry.ports} for kind in ctx.find(self.kinds, scoped.info.key)
+        )
+        firsts = {next((port for port in order if port in has), 0) for has in kinds}
+        return {scoped.info.key: order} if len(firsts - {0}) > 1 else {}
+
+    def _new_ports(self, ctx: Context, service: str, order: tuple[int, ...]) -> tuple[int, ...] | None:
+        """Return the first ports if the Pods that lack them are no workers, but of the same Deployments.
+
+        Pods that are not ready count too, so that a rollout is known before it serves the port.
+        """
+        kinds = {
+            (_template_owner(ctx.get(self._pods, pod.uid)) or pod.uid, ports)
+            for pod in ctx.find(self._members, service)
+            if (ports := ports_in(pod, service))
+        }
+        owners = {port: own for port in order if (own := {owner for owner, has in kinds if port in has})}
+        ports = tuple(owners)
+        for at, port in enumerate(takewhile(lambda port: owners[port] == owners[ports[0]], ports)):
+            if all(port in has for owner, has in kinds if owner in owners[port]):
+                return ports[:at] or None
+        return None
 
     def keeps_own_ports(self, ctx: Context, info: ServiceInfo) -> bool:
         """Return whether the ServiceEntry of a global name may have only the ports of our service *info*.
@@ -100,6 +137,21 @@ class EndpointKinds:
         mode = dict(shape.labels).get(keys.DATAPLANE_MODE, "")
         services = ctx.ask(self._endpoints.pod, shape).services
         return tuple(Template(entry.service, shape.declared_ports, mode) for entry in services) or None
+
+
+def _may_differ(scoped: ScopedService) -> bool:
+    return len(scoped.info.service.ports) > 1 and scoped.info.has_named_port
+
+
+def _services(_uid: str, workload: Workload) -> list[str]:
+    return [entry.service for entry in workload.services]
+
+
+def _template_owner(pod: PodFacts | None) -> str:
+    """Return a Pod's controller if that has one Pod template. An operator may own Pods of several roles."""
+    if pod is None or keys.WORKLOAD_NAME in (labels := dict(pod.shape.labels)):
+        return ""
+    return next((f"{key} {pod.workload_name}" for key in _REVISIONS if key in labels), "")
 
 
 def _by_service(

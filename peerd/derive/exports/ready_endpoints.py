@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-from peerd.derive.local.port_order import capacity_of_port, order_of_own
+from peerd.derive.local.port_order import capacity_of_port, main_first, order_of_own
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, takes_names
 from peerd.model.address import Locality, Port, Workload, WorkloadStatus
@@ -46,10 +46,14 @@ class ReadyEndpoints:
     """
 
     def __init__(
-        self, engine: Engine, workloads: Sequence[Collection[str, Workload]], endpoints: Endpoints
+        self,
+        engine: Engine,
+        workloads: Sequence[Collection[str, Workload]],
+        endpoints: Endpoints,
+        new_ports: Collection[str, tuple[int, ...]],
     ) -> None:
         self._names, self._publishing = endpoints.global_services, endpoints.global_services.publishing
-        self._services = endpoints.hostnames.table
+        self._services, self._new = endpoints.hostnames.table, new_ports
         sums = engine.aggregate("capacity sums", workloads, capacity_of)
         ready = engine.derive("capacity", sums, self._port_set)
         self._ready = engine.index("capacity of services", ready, _service_and_gateway)
@@ -97,6 +101,10 @@ class ReadyEndpoints:
         declared = {port.service_port for port in info.service.ports}
         return len(declared) > 1 and any(not declared <= ports for ports in self.ports(ctx, info.key))
 
+    def new_ports(self, ctx: Context, service: str) -> tuple[int, ...]:
+        """Return the first ports of a service while a rollout adds them. They come after the others."""
+        return ctx.find(self._new, service)
+
     def main_port(self, ctx: Context, service: str) -> int:
         """Return the port that makes an endpoint a main one, or 0 if none is ready."""
         return next(iter(self._served(ctx, service, set(ctx.find(self._ports, service)))), 0)
@@ -111,7 +119,8 @@ class ReadyEndpoints:
         """Return the ports of these *kinds* of endpoints, the main one first."""
         info, served = ctx.get(self._services, service), frozenset[int]().union(*kinds)
         order = order_of_own(info) if info else {}
-        ports = [port for port in (*order, *sorted(served)) if port in served]
+        new = self.new_ports(ctx, service) if len(kinds) > 1 else ()
+        ports = list(main_first(served, new, order, dict.fromkeys(sorted(served), False)))
         if info is None or len(kinds) < 2:
             return ports
         # While some cluster's Service lacks the first port, our Pods without it are old ones, not workers.

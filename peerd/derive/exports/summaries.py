@@ -154,6 +154,7 @@ class Summaries:
         pod_hostnames = ctx.same(self._global_services.per_pod.table) or _NO_HOSTNAMES
         local_host = self._global_services.local_host(definition.name, definition.namespace)
         service, namespace = ctx.same(self._services), ctx.get(self._mesh.namespaces, definition.namespace)
+        port_sets = self._port_sets(ctx, scoped, sets, frozenset(to.number for to in definition.ports))
         summary = FederatedService(
             name=definition.name,
             namespace=definition.namespace,
@@ -166,7 +167,8 @@ class Summaries:
             identities=self._identities(ctx, scoped, with_sidecars=bool(sidecars)),
             # We do not export endpoints in other networks.
             capacity=_in_network(_all_of(sets), mesh.network),
-            port_sets=self._port_sets(ctx, scoped, sets, frozenset(to.number for to in definition.ports)),
+            port_sets=port_sets,
+            new_ports=self._ready.new_ports(ctx, scoped.info.key) if port_sets else (),
             sidecars=_in_network(sidecars, mesh.network),
             bridge=() if bridge is None else bridge.identities,
             distribution=definition.distribution,
@@ -274,6 +276,9 @@ class Summaries:
         main = self._ready.main_port(ctx, info.key)
         kinds = self._ready.ports(ctx, info.key) if self.has_uneven_pods(ctx, info) else ()
         return self.served_ports(ctx, info).intersection(*(ports for ports in kinds if main in ports))
+
+    def new_ports(self, ctx: Context, info: ServiceInfo) -> tuple[int, ...]:
+        return self._ready.new_ports(ctx, info.key)
 
     def by_ports(self, ctx: Context, service: str) -> tuple[PortSet, ...]:
         """Return all healthy endpoints of a local Service by their ports."""

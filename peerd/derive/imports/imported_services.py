@@ -604,6 +604,7 @@ def same_description(old: Import, new: Import) -> bool:
         policies=new.service.policies,
         groups=new.service.groups,
         port_sets=new.service.port_sets,
+        new_ports=new.service.new_ports,
         pods_unready=new.service.pods_unready,
     )
     alike = msgspec.structs.replace(old, origin=origin, service=service, main_port=new.main_port)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.port_order import PortOrder, order_of_own, order_of_peer
+from peerd.derive.local.port_order import PortOrder, main_first, order_of_own, order_of_peer
 from peerd.derive.local.services import ServiceInfo, hostname
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.federation import FederatedService
@@ -48,15 +48,17 @@ class MainPorts:
 
     def of(self, ctx: Context, service: FederatedService) -> int:
         """Return the first port that a peer's *service* serves."""
-        key, served = service.resource_name, service.served_ports
-        order = tuple(self.own_order(ctx, key)) or ctx.ask(self._oldest, key)
-        return next((port for port in (*order, *order_of_peer(service.ports)) if port in served), 0)
+        key = service.resource_name
+        order = self.own_order(ctx, key) or dict(ctx.ask(self._oldest, key))
+        return next(
+            iter(main_first(service.served_ports, service.new_ports, order, order_of_peer(service.ports))), 0
+        )
 
-    def _of_oldest(self, ctx: Context, service: str) -> tuple[int, ...]:
+    def _of_oldest(self, ctx: Context, service: str) -> tuple[tuple[int, bool], ...]:
         found = ((link, ctx.get(self._received, (link, service))) for link in ctx.find(self._links, service))
         by_age = {
             (oldest_first(to.created), cluster): to.ports
             for link, to in found
             if to and (cluster := self._cluster(ctx, link, to))
         }
-        return tuple(order_of_peer(by_age[min(by_age)])) if by_age else ()
+        return tuple(order_of_peer(by_age[min(by_age)]).items()) if by_age else ()

@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from peerd.derive.local.services import ServiceInfo
 from peerd.model.federation import Capacity, FederatedPort, PortSet, merge_capacities
@@ -21,6 +21,16 @@ def order_of_own(info: ServiceInfo) -> PortOrder:
     """Return the order of a local service's TCP ports. The name of a target port is a hint too."""
     tcp, ports = dict(info.protocols), zip(info.service.ports, info.port_names, strict=True)
     return _metrics_last((to.service_port, " ".join(names)) for to, names in ports if to.service_port in tcp)
+
+
+def main_first(served: Collection[int], new: Collection[int], *orders: PortOrder) -> PortOrder:
+    """Return the *served* ports, the main one first. An earlier order wins, and *new* ports go to the end."""
+    found: PortOrder = {}
+    for order in orders:
+        found |= {
+            port: is_metrics for port, is_metrics in order.items() if port in served and port not in found
+        }
+    return dict(sorted(found.items(), key=lambda port: (port[1], port[0] in new))) if new else found
 
 
 def capacity_of_port(sets: Iterable[PortSet], port: int) -> tuple[Capacity, ...]:

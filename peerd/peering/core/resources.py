@@ -115,6 +115,7 @@ def service_payload(service: FederatedService) -> bytes:
             pb.PortSet(ports=sorted(each.ports), capacity=map(_encode_capacity, each.capacity))
             for each in service.port_sets
         ],
+        new_ports=service.new_ports,
     )
     capacity = _capacity_field(message, is_routed=bool(service.protection.routed_hosts))
     capacity.extend(_encode_capacity(c) for c in service.capacity if c.healthy)
@@ -172,6 +173,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         renewed_parts=min(message.renewed_parts, RECONNECT_PARTS),
         groups=decode_groups(message),
         port_sets=_decode_port_sets(message, summary.ports),
+        new_ports=tuple(message.new_ports[: len(summary.ports)]),
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
         steering=parse_steering(summary.failover, summary.weights, summary.min_ready),
         policies=decode_digests(summary.policies),
@@ -267,6 +269,7 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
         renewed_parts=min(message.renewed_parts, RECONNECT_PARTS),
         groups=decode_groups(message),
         port_sets=_decode_port_sets(message, known.ports),
+        new_ports=tuple(message.new_ports[: len(known.ports)]),
     )
 
 

@@ -15,12 +15,23 @@ SHARED = GLOBAL | BY_RULE
 ENTRY = "ServiceEntry/shop/autogen.shop.reviews"
 
 
-def members(cluster, role, count, ports, *, ready=True, labels=None):
+def members(cluster, role, count, ports, *, ready=True, labels=None, owner=None):
+    """*owner* is the kind and name of their controller. Each *role* is a revision of its template."""
     for number in range(count):
         address = f"10.{ord(cluster[0])}.{len(role)}.{number + 1}"
         tree = kube_objects.pod(f"{role}-{number}", "reviews", address, node="", ready=ready, ports=ports)
         tree["metadata"]["labels"] |= {"component": role} if labels is None else labels
+        if owner:
+            _own(tree["metadata"], *owner, revision=role)
         yield put("Pod", tree)
+
+
+def _own(metadata, kind, name, revision):
+    if label := {"ReplicaSet": "pod-template-hash", "StatefulSet": "controller-revision-hash"}.get(kind):
+        metadata["labels"][label] = revision
+    name = f"{name}-{revision}" if kind == "ReplicaSet" else name
+    reference = {"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": name, "controller": True}
+    metadata |= {"generateName": f"{name}-", "ownerReferences": [reference]}
 
 
 def web(cluster, count=1, **options):

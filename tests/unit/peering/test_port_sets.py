@@ -35,6 +35,16 @@ def test_the_sets_arrive_with_a_new_service_and_with_a_change_of_its_pods():
     assert decode_capacity(chart(2), split_summary(service_payload(chart(0)))[1]) == chart(0)
 
 
+def test_the_ports_that_a_rollout_adds_arrive_at_once_and_go_again():
+    rolling = replace(chart(2), new_ports=(80,))
+    assert decode_federated_service(service_payload(rolling)) == rolling
+    assert decode_capacity(chart(2), split_summary(service_payload(rolling))[1]) == rolling
+    assert decode_capacity(rolling, split_summary(service_payload(chart(2)))[1]) == chart(2)
+    steady = SteadyExports()
+    steady.put([("shop/reviews", chart(2))], 0)
+    assert steady.put([("shop/reviews", rolling)], 1)
+
+
 def test_a_peer_that_knows_no_sets_gets_what_it_always_got():
     message = pb.FederatedService.FromString(service_payload(chart(2)))
     message.ClearField("port_sets")

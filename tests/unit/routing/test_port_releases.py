@@ -10,6 +10,7 @@ from tests.support.rigs.uneven_pods import ENTRY, METRICS, NEW, SHARED, WEB, mem
 ADMIN = {"name": "http-admin", "port": 6060, "targetPort": "admin"}
 OLD, WITH_METRICS, WITH_ADMIN = {"http": 8080}, {"http": 8080, "metrics": 9090}, {"http": 8080, "admin": 6060}
 ANYWHERE = {"networking.istio.io/traffic-distribution": "Any"}
+DEPLOYMENT = "ReplicaSet", "reviews"
 both_modes = pytest.mark.parametrize("mode", [Mesh, Addon])
 both_networks = pytest.mark.parametrize("flat", [False, True])
 
@@ -184,3 +185,79 @@ def test_a_partial_drain_takes_its_percentage_of_each_port(flat):
     drain(mesh, "west", 50)
     assert percent(mesh, ORDINARY, 9090) == {"east": 75, "west": 25}
     assert percent(mesh, ORDINARY)["west"] == 40
+
+
+def rollout(cluster, old, new, *, ports=(ADMIN, WEB), ready=True, annotations=None):
+    """The Service lists the new port, and one Deployment has the *old* and the *new* Pods."""
+    own = app(cluster, 0, ports=ports, annotations=annotations)
+    old_pods = members(cluster, "old", old, OLD, owner=DEPLOYMENT)
+    return [*own, *old_pods, *members(cluster, "canary1", new, WITH_ADMIN, ready=ready, owner=DEPLOYMENT)]
+
+
+@both_modes
+@both_networks
+@pytest.mark.parametrize(
+    "pods",  # old and new ones of east, west and north
+    [
+        ((3, 1), (1, 3), (2, 2)),
+        ((4, 0), (3, 1), (3, 1)),
+        ((0, 4), (3, 1), (0, 4)),
+        ((3, 1), (4, 0), (4, 0)),
+        ((0, 0), (3, 1), (4, 0)),
+    ],
+)
+@pytest.mark.parametrize("steering", [{}, {"weights": "east=20,west=80"}, {"min_ready": "4"}])
+def test_during_a_rollout_the_place_of_its_new_port_is_no_matter(mode, flat, pods, steering):
+    counts = dict(zip(("east", "west", "north"), pods, strict=True))
+
+    def shares(*ports):
+        def objects(cluster):
+            return rollout(cluster, *counts[cluster], ports=ports, annotations=notes(**steering))
+
+        mesh = mesh_in(mode, objects("east"), objects, flat=flat)
+        return [percent(mesh, host, port) for host in (ORDINARY, HOST) for port in (80, 6060)]
+
+    assert shares(ADMIN, WEB) == shares(WEB, ADMIN)
+
+
+@both_modes
+def test_old_pods_count_until_the_rollout_ends(mode):
+    mesh = mesh_in(mode, rollout("east", 3, 1), lambda to: rollout(to, 7, 1) if to == "west" else [])
+    assert percent(mesh, ORDINARY) == {"east": 33, "west": 67}
+    assert mesh.peers["west"].exports["shop/reviews"].new_ports == (6060,)
+    change(mesh, "west", *members("west", "old", 7, WITH_ADMIN, owner=DEPLOYMENT))
+    assert percent(mesh, ORDINARY) == {"east": 33, "west": 67}
+    assert mesh.peers["west"].exports["shop/reviews"].new_ports == ()
+
+
+def test_a_new_pod_that_is_not_ready_keeps_our_old_pods_from_being_replaced():
+    east = rollout("east", 9, 1, ready=False)
+    mesh = mesh_in(Addon, east, lambda to: rollout(to, 0, 1) if to == "west" else [])
+    assert percent(mesh, ORDINARY) == {"east": 90, "west": 10}
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (("ReplicaSet", "worker"), DEPLOYMENT),
+        (("RayCluster", "reviews"), ("RayCluster", "reviews")),
+        (("StatefulSet", "reviews"), DEPLOYMENT),
+    ],
+)
+def test_pods_of_another_template_stay_workers(old, new):
+    def objects(cluster):
+        with_port = members(cluster, "canary1", 1, WITH_ADMIN, owner=new)
+        others = members(cluster, "old", 6 * (cluster == "west"), OLD, owner=old)
+        return [*app(cluster, 0, ports=(ADMIN, WEB)), *with_port, *others]
+
+    assert percent(mesh_in(Addon, objects("east"), objects), ORDINARY) == {
+        "east": 33,
+        "west": 33,
+        "north": 33,
+    }
+
+
+def test_a_rollout_lets_no_worker_count_that_has_its_old_port():
+    west = [*rollout("west", 1, 1), *members("west", "worker", 6, OLD, owner=("ReplicaSet", "worker"))]
+    mesh = mesh_in(Addon, rollout("east", 0, 1), lambda to: west if to == "west" else [])
+    assert percent(mesh, ORDINARY) == {"east": 50, "west": 50}

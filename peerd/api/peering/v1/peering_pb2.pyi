@@ -17,7 +17,7 @@ GLOBAL: Scope
 SEGMENT: Scope
 
 class FederatedService(_message.Message):
-    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts", "routed_capacity", "groups", "port_sets")
+    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts", "routed_capacity", "groups", "port_sets", "new_ports")
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     CAPACITY_FIELD_NUMBER: _ClassVar[int]
     SIDECARS_FIELD_NUMBER: _ClassVar[int]
@@ -26,6 +26,7 @@ class FederatedService(_message.Message):
     ROUTED_CAPACITY_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
     PORT_SETS_FIELD_NUMBER: _ClassVar[int]
+    NEW_PORTS_FIELD_NUMBER: _ClassVar[int]
     summary: Summary
     capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
     sidecars: _containers.RepeatedCompositeFieldContainer[Capacity]
@@ -34,7 +35,8 @@ class FederatedService(_message.Message):
     routed_capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
     groups: PodGroups
     port_sets: _containers.RepeatedCompositeFieldContainer[PortSet]
-    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ..., routed_capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., groups: _Optional[_Union[PodGroups, _Mapping]] = ..., port_sets: _Optional[_Iterable[_Union[PortSet, _Mapping]]] = ...) -> None: ...
+    new_ports: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ..., routed_capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., groups: _Optional[_Union[PodGroups, _Mapping]] = ..., port_sets: _Optional[_Iterable[_Union[PortSet, _Mapping]]] = ..., new_ports: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class PortSet(_message.Message):
     __slots__ = ("ports", "capacity")
