@@ -42,13 +42,12 @@ class Offer(NamedTuple):
 
 
 class Offers(NamedTuple):
-    """The clusters of one hostname. The `working` ones have the `served` ports, and `first` leads these."""
+    """The clusters of one hostname. `order` sorts the `served` ports of the `working` ones."""
 
     every: list[Offer]
     working: list[Offer]
     served: Ports
     order: PortOrder
-    first: int
     local: ServiceInfo | None  # the local service, if its Pods can take calls
     ordinary: ServiceInfo | None  # the Service whose ordinary name this is
 
@@ -141,9 +140,7 @@ class PortPlans(ABC):
         new = {port for to in working for port in to.new_ports}
         if not (order := main_first(served, new, own, order_of_peer(name.ports))):
             return PortPlan(0)
-        return self._choose(
-            ctx, name, Offers(offers, working, served, order, next(iter(order)), local, ordinary)
-        )
+        return self._choose(ctx, name, Offers(offers, working, served, order, local, ordinary))
 
     @abstractmethod
     def _choose(self, ctx: Context, name: GlobalName, found: Offers) -> PortPlan:

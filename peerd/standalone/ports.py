@@ -22,7 +22,7 @@ class ZtunnelPortPlans(PortPlans):
     def _choose(self, ctx: Context, _name: GlobalName, found: Offers) -> PortPlan:
         own = self._exports.by_ports(ctx, found.local.key) if found.local else ()
         pods = {to.link: _pods_by_ports(to, to.sets if to.link else own) for to in found.every}
-        return PortPlan(found.first, found.differ, pods)
+        return PortPlan(next(iter(found.order)), found.differ, pods)
 
 
 def _pods_by_ports(offer: Offer, sets: Sequence[PortSet]) -> list[tuple[Ports, int]]:

@@ -44,11 +44,15 @@ class IstiodPortPlans(PortPlans):
         return own if own and self._exports.keeps_own_ports(ctx, own) else None
 
     def _choose(self, ctx: Context, name: GlobalName, found: Offers) -> PortPlan:
-        offers, working, served, order, first, local, ordinary = found
+        offers, working, served, order, local, ordinary = found
         policy = ctx.same(self._steering)
         policy = policy if policy and (policy.binds_us or local is None) else None
         weighted = {to for to, weight in policy.steering.weights if weight} if policy and ordinary else set()
-        main = _main_port(first, order, working, name.common_ports, weighted)
+        named = {*weighted, *(policy.steering.failover if policy else ())}
+        stands_by = bool(ordinary) and any(
+            _stands_by(to) for to in working if to.backend.cluster not in named
+        )
+        main = _main_port(order, working, name.common_ports, weighted, stands_by=stands_by)
         counted = [to for to in offers if main in to.served]
         ours = next((to for to in counted if to.link == OWN_CLUSTER), None)
         needed = frozenset(port for port in served if not order.get(port))
@@ -75,30 +79,29 @@ class IstiodPortPlans(PortPlans):
 
 
 def _main_port(
-    first: int, order: PortOrder, offers: Sequence[Offer], common: Ports, weighted: Container[str]
+    order: PortOrder, offers: Sequence[Offer], common: Ports, weighted: Container[str], *, stands_by: bool
 ) -> int:
     """Return the port of our main Pods that most clusters serve, so that its place in the list is no matter.
 
-    Our Pods may be workers if they lack the *first* served port. So peers replace them, if all Services list
+    Our Pods may be workers if they lack the first served port. So peers replace them, if all Services list
     that port, the peers serve our *common* ports too, and the *weighted* clusters do not include both sides.
-    A peer that should stand by replaces nobody.
+    They do not while a peer *stands_by*, because it would then get the calls to our other ports.
     """
-    own = next((to for to in offers if to.link == OWN_CLUSTER), None)
+    first, own = next(iter(order)), next((to for to in offers if to.link == OWN_CLUSTER), None)
     ours = [port for port in order if own and port in (own.of_each_pod or ()) and not order[port]]
     if own is None or not ours:
         return first
-    if first not in own.served:
+    if first not in own.served and not stands_by:
         rivals, ours = [to for to in offers if first in to.served], [port for port in ours if port in common]
         undrained = (to.backend.cluster for to in rivals if to.backend.keeps == WHOLE)  # never rounded away
         is_split = own.backend.cluster in weighted and any(cluster in weighted for cluster in undrained)
-        fit = (to.served >= {*ours} and not _stands_by(to) for to in rivals)
-        if not ours or (first in common and not is_split and all(fit)):
+        if not ours or (first in common and not is_split and all(to.served >= {*ours} for to in rivals)):
             return first
     return max(ours, key=lambda port: sum(port in to.served for to in offers))
 
 
 def _stands_by(to: Offer) -> bool:
-    return any(each.verdict >= Verdict.STANDBY for each in (to.backend, *to.backend.dangers))
+    return max([to.backend.verdict, *(each.verdict for each in to.backend.dangers)]) >= Verdict.STANDBY
 
 
 def _failing_ports(to: Offer, served: Ports, ours: Offer | None, ordinary: ServiceInfo | None) -> Ports:

@@ -8,7 +8,7 @@ from tests.conformance.no_harm.harms import FAILS, PASSES, Harm
 from tests.conformance.no_harm.setups import FOR_METRICS
 
 INTERNET = "an egress policy for the internet lets its Pods call a peer's public gateway"
-MAIN_PORT = "no peer stands by while our ready Pods lack the main port, although they serve another"
+ONLY_METRICS = "no peer stands by while our ready Pods serve only ports for metrics"
 WALLED_WAYPOINT = "an ingress gateway enters a peer's waypoint that may not call its own Pods"
 
 
@@ -18,6 +18,7 @@ def open_fault_of(harm: Harm) -> str:
         return INTERNET
     if kind == (FAILS, INGRESS) and setup.waypoint and harm.call.caller == INGRESS_GATEWAY:
         return WALLED_WAYPOINT if {*harm.place.admits} <= {"nobody", "the gateway", "Pods of peers"} else ""
-    main_port = min(setup.east.numbers, key=lambda port: port in FOR_METRICS)
+    served = {port for port in setup.east.numbers if setup.east.serving(port)}
+    has_only_metrics = served <= FOR_METRICS and not FOR_METRICS.issuperset(setup.east.numbers)
     is_in_peer = harm.verb == FAILS and harm.ending.cluster != "east"
-    return MAIN_PORT if is_in_peer and setup.is_addon and not setup.east.serving(main_port) else ""
+    return ONLY_METRICS if is_in_peer and setup.is_addon and has_only_metrics else ""

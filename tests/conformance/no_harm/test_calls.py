@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from tests.conformance.no_harm import clusters as rig
 from tests.conformance.no_harm.calls import DENY, EGRESS, INGRESS, NO_TUNNEL
 from tests.conformance.no_harm.harms import FAILS, PASSES, STAYS_HOME, harms_of
-from tests.conformance.no_harm.open_faults import INTERNET, MAIN_PORT, WALLED_WAYPOINT, open_fault_of
+from tests.conformance.no_harm.open_faults import INTERNET, ONLY_METRICS, WALLED_WAYPOINT, open_fault_of
 from tests.conformance.no_harm.search import faults_of, shrunk
 from tests.conformance.no_harm.setups import Egress, Place, Pod, Rule, Setup, draw
 from tests.conformance.no_harm.true_limits import TRUE_LIMITS, limit_of
@@ -43,7 +43,7 @@ WITHIN_LIMITS = {
 }
 WITH_OPEN_FAULTS = {
     INTERNET: pair(egress=(Egress("web", "the internet"),)),
-    MAIN_PORT: pair(Place(("9000:grpc", "80"), (Pod(old=True),)), replace(NO_LAB, ports=("9000:grpc", "80"))),
+    ONLY_METRICS: pair(Place(("9000:grpc", "9102"), (Pod(old=True),)), Place(("9000:grpc",))),
     WALLED_WAYPOINT: pair(
         west=Place(admits=("the gateway",)), waypoint=True, ingress="managed", route="HTTPRoute shop"
     ),
@@ -60,6 +60,15 @@ def test_random_setups_show_no_harm(clusters):
 @pytest.mark.parametrize("fault", WITH_OPEN_FAULTS)
 def test_each_open_fault_still_needs_its_entry(clusters, fault):
     assert fault in map(open_fault_of, harms_of(WITH_OPEN_FAULTS[fault], clusters, Counter()))
+
+
+@pytest.mark.parametrize(
+    ("west", "options"), [(NO_LAB, {}), (PLAIN, {"ingress": "chart", "route": "HTTPRoute shop"})]
+)
+def test_a_peer_stands_by_although_our_pods_lack_the_first_port(clusters, west, options):
+    ports = "9000:grpc", "80"
+    setup = pair(Place(ports, (Pod(old=True),)), replace(west, ports=ports), **options)
+    assert not list(harms_of(setup, clusters, Counter()))
 
 
 def test_the_manual_lists_exactly_the_true_limits():
