@@ -104,7 +104,7 @@ def matching_levels(locality: Locality, caller: Locality) -> int:
 
 def lower_priority_than_local(peers: Sequence[Import], preference: Preference) -> set[str]:
     """Return the links of the peers that are farther from the callers than the local Pods are."""
-    return {to.origin.peer for to in peers if _closeness(to, preference) < _local_closeness(preference)}
+    return {to.origin.peer for to in peers if _distance(to, preference) > 0}
 
 
 @lru_cache(maxsize=1 << 13)
@@ -114,14 +114,9 @@ def _located(backend: Backend, distance: int, place: tuple[bool, int]) -> Backen
 
 def _distance(to: Import, preference: Preference) -> int:
     """Return by how many steps a traffic distribution puts a peer behind the local Pods."""
-    return _local_closeness(preference) - _closeness(to, preference) if preference.scopes else 0
-
-
-def _local_closeness(preference: Preference) -> int:
-    """Return how near the local Pods are to the callers, on the scale of `_closeness`."""
-    if Scope.NETWORK in preference.scopes:
-        return _SAME_NETWORK
-    return _SAME_REGION if preference.zones else _ELSEWHERE
+    near = _SAME_REGION if preference.zones else _ELSEWHERE
+    local = _SAME_NETWORK if Scope.NETWORK in preference.scopes else near
+    return local - _closeness(to, preference) if preference.scopes else 0
 
 
 def lower_priority_peers(peers: Sequence[Import], preference: Preference) -> dict[str, int]:

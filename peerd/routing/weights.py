@@ -7,7 +7,7 @@ their named ports there when a peer calls.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import accumulate, pairwise
 from typing import NamedTuple
 
@@ -16,7 +16,7 @@ import msgspec
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.port_order import port_groups
-from peerd.derive.workloads.endpoints import by_service, ports_in
+from peerd.derive.workloads.endpoints import by_service, ports_in, services_of
 from peerd.limits import PORT_SETS
 from peerd.model.address import (
     HealthPolicy,
@@ -68,7 +68,7 @@ class Weights:
         )
         self._wanted = engine.derive("weights of copies", decided, _weights_of_copies)
         self._endpoints = engine.index_parts(
-            "endpoints of weighted names", workloads, _hostnames_of, self._by_name, wanted=self._wanted
+            "endpoints of weighted names", workloads, services_of, self._by_name, wanted=self._wanted
         )
         self.services = engine.derive("weighted services", self.plans, self._service, joined=(services,))
         self.copies = engine.derive_many("weighted copies", self._wanted, self._copies, joined=(services,))
@@ -222,8 +222,3 @@ def split_weight(
         sums = (round(factor * each) for each in accumulate(usual, initial=0))
         weights = [after - before for before, after in pairwise(sums)]
     return list(zip(workloads, weights, strict=True))
-
-
-def _hostnames_of(_uid: str, workload: Workload) -> Iterable[str]:
-    """Return the `<namespace>/<host>` of each Service that a Workload serves."""
-    return [entry.service for entry in workload.services]

@@ -15,7 +15,7 @@ from peerd.derive.local.pod_facts import PodFacts, PodShape
 from peerd.derive.local.port_order import order_of_own
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, ports_in, takes_names
+from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, ports_in, services_of, takes_names
 from peerd.model import keys
 from peerd.model.address import NetworkMode, ServicePorts, Withheld, Workload
 from peerd.model.record import Record
@@ -96,7 +96,7 @@ class EndpointKinds:
         uneven = engine.derive_many(
             "services whose endpoints differ in the first port", named, self._if_uneven
         )
-        self._members = engine.index("their endpoints", workloads, _services, wanted=uneven)
+        self._members = engine.index("their endpoints", workloads, services_of, wanted=uneven)
         new_ports = engine.derive("ports that a rollout adds", uneven, self._new_ports)
         self.ready = ReadyEndpoints(engine, workloads, endpoints, new_ports)
 
@@ -141,10 +141,6 @@ class EndpointKinds:
 
 def _may_differ(scoped: ScopedService) -> bool:
     return len(scoped.info.service.ports) > 1 and scoped.info.has_named_port
-
-
-def _services(_uid: str, workload: Workload) -> list[str]:
-    return [entry.service for entry in workload.services]
 
 
 def _template_owner(pod: PodFacts | None) -> str:

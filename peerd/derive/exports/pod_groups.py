@@ -5,7 +5,7 @@ for one. A Service costs nothing here unless it has such subsets, or a Pod with 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from functools import partial
 
 from msgspec.structs import replace
@@ -20,7 +20,7 @@ from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
-from peerd.derive.workloads.endpoints import by_service, takes_names
+from peerd.derive.workloads.endpoints import by_service, services_of, takes_names
 from peerd.limits import SUBSET_GROUPS, SUBSET_LABEL_BYTES, SUBSET_LABELS
 from peerd.model.address import Locality, Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
@@ -97,7 +97,7 @@ class LocalPodGroups:
         wanted = engine.derive("services with groups", given.global_services.scoped, self._wanted)
         hosts = engine.distinct("hosts with groups", (wanted,), lambda to: [to.scoped.info.key])
         self._members = engine.index_parts(
-            "workloads in groups", given.workloads, _hosts_of, by_service, wanted=hosts
+            "workloads in groups", given.workloads, services_of, by_service, wanted=hosts
         )
         ready = engine.derive("ready Pods by labels", wanted, self._ready)
         costs = engine.derive("costs of labels", ready, _cost)
@@ -268,7 +268,3 @@ def _over_the_limit(_ctx: Context, _namespace: str, costs: tuple[_Cost, ...]) ->
         else:
             left_out[cost.service] = True
     return left_out
-
-
-def _hosts_of(_uid: str, workload: Workload) -> Iterable[str]:
-    return [entry.service for entry in workload.services]

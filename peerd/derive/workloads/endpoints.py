@@ -79,6 +79,10 @@ def by_service(workload: Workload) -> dict[str, Workload]:
     return {entry.service: replace(workload, services=(entry,)) for entry in workload.services}
 
 
+def services_of(_key: object, workload: Workload) -> list[str]:
+    return [entry.service for entry in workload.services]
+
+
 def ports_in(workload: Workload, service: str) -> frozenset[int]:
     """Return the ports of a service that *workload* has. *service* is the resource name."""
     entries = (entry for entry in workload.services if entry.service == service)
