@@ -115,9 +115,9 @@ class EndpointKinds:
         Pods that are not ready count too, so that a rollout is known before it serves the port.
         """
         kinds = {
-            (_template_owner(ctx.get(self._pods, pod.uid)) or pod.uid, ports)
+            (_template_owner(ctx.get(self._pods, pod.uid)) or pod.uid, has)
             for pod in ctx.find(self._members, service)
-            if (ports := ports_in(pod, service))
+            if (has := ports_in(pod, service))
         }
         owners = {port: own for port in order if (own := {owner for owner, has in kinds if port in has})}
         ports = tuple(owners)

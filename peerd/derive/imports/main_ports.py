@@ -48,11 +48,10 @@ class MainPorts:
 
     def of(self, ctx: Context, service: FederatedService) -> int:
         """Return the first port that a peer's *service* serves."""
-        key = service.resource_name
-        order = self.own_order(ctx, key) or dict(ctx.ask(self._oldest, key))
-        return next(
-            iter(main_first(service.served_ports, service.new_ports, order, order_of_peer(service.ports))), 0
-        )
+        own = self.own_order(ctx, service.resource_name)
+        oldest = () if own else ctx.ask(self._oldest, service.resource_name)
+        orders = own, dict(oldest), order_of_peer(service.ports)
+        return next(iter(main_first(service.served_ports, service.new_ports, *orders)), 0)
 
     def _of_oldest(self, ctx: Context, service: str) -> tuple[tuple[int, bool], ...]:
         found = ((link, ctx.get(self._received, (link, service))) for link in ctx.find(self._links, service))
