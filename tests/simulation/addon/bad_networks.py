@@ -11,7 +11,7 @@ from tests.simulation.guarantees import DEAD_CONNECTIONS, LOSSY_PATHS, REST
 # All in seconds.
 _RECONNECTED_WITHIN = 35.0
 _REPEATED_WITHIN = 70.0
-_LEFT_WITHIN, _CLEAN_FOR, _BACK_WITHIN = 45.0, 55.0, 120.0
+_LEFT_WITHIN, _CLEAN_FOR, BACK_WITHIN = 45.0, 55.0, 120.0
 _DEADLY_SILENCE = 10.0  # after a shorter one, TCP soon sends its packets again
 
 
@@ -88,7 +88,7 @@ class BadNetworkChecks:
                 continue
             is_called = route in self._world.validators.routes(self._here)
             when = f"{now - first:.0f} s after the loss began, and {now - last:.0f} s after its end"
-            if now > last + _BACK_WITHIN or not self._can_leave(route):
+            if now > last + BACK_WITHIN or not self._can_leave(route):
                 self._check(LOSSY_PATHS, is_called, f"{route} has no calls {when}")
             elif now < last + _CLEAN_FOR:
                 self._check(LOSSY_PATHS, not is_called, f"{route} has calls {when}")

@@ -113,9 +113,16 @@ def wrong_calls(world, istiod):
                 yield f"{istiod.name}: {caller} call {host} at {_percent(found)}, not {_percent(right)}"
 
 
-def has_pods(world, cluster):
-    """Return for the key of each name whether a Pod gets its calls."""
-    return {f"shop/{host}": bool(+weights) for host, _, weights in _expected(world, cluster)}
+def has_pods(world, cluster, lately_lossy):
+    """Return for the key of each name whether a Pod gets its calls.
+
+    A path may count as lossy for two minutes after the loss, so names that are called over one are left out.
+    """
+    return {
+        f"shop/{host}": bool(+weights)
+        for host, _, weights in _expected(world, cluster)
+        if lately_lossy.isdisjoint((+weights).keys() - {cluster.name})
+    }
 
 
 def _expected(world, cluster):

@@ -14,6 +14,7 @@ from peerd.identity import external_ca, pem
 from peerd.identity.certificate_client import CertificateError, read_identity
 from peerd.identity.own_certificate import OwnTls, identity_certificate
 from peerd.model.mirror import PortOverride
+from tests.simulation.addon.bad_networks import BACK_WITHIN
 from tests.simulation.addon.checks import IstiodChecks
 from tests.simulation.addon.cluster import AddonCluster
 from tests.simulation.addon.istiod import SimIstiod
@@ -54,6 +55,7 @@ class AddonWorld(BaseWorld):
     def __init__(self, seed, root, ca, names, addons, *, networks, global_names="on"):
         super().__init__(seed, names)
         self.validators = self.new_checks(self)
+        self._lossy_at = {}  # by cluster: when the path to it last lost so many packets that calls failed
         common = {"fabric": self.fabric, "root": root, "ca": ca, "seed": seed, "prepare": self._prepare}
         for name, count in names.items():
             cluster = self.clusters[name] = self._cluster_type(addons.get(name))(
@@ -166,7 +168,9 @@ class AddonWorld(BaseWorld):
         return wrong_calls(self, istiod)
 
     def _has_pods(self, cluster):
-        return has_pods(self, cluster) if cluster in self.addons else {}
+        since = self.loop.time() - BACK_WITHIN
+        lately_lossy = {peer for peer, time in self._lossy_at.items() if time >= since}
+        return has_pods(self, cluster, lately_lossy) if cluster in self.addons else {}
 
     def _quiet(self, now):
         self.validators.quiet(now)
@@ -174,6 +178,7 @@ class AddonWorld(BaseWorld):
     async def _look_every_second(self):
         while True:
             await asyncio.sleep(1.0)
+            self._lossy_at |= dict.fromkeys(filter(self.fabric.is_lossy, self.clusters), self.loop.time())
             self.validators.look(self.loop.time())
 
     def _delivered(self, _parcel):
