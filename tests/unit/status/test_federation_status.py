@@ -58,11 +58,13 @@ def test_the_status_does_not_change_when_pods_are_replaced():
     assert cluster.federation[NAME].obstacles == ()
 
 
-def test_without_an_api_server_no_status_is_derived():
+def test_the_status_is_derived_without_an_api_server_too():
+    """The dashboard and the metrics print it."""
     cluster = Cluster("east", [system("east")])
     cluster.world.apply([service("reviews", GLOBAL)])
     assert cluster.world.work()
-    assert cluster.world.commit().federation == ()
+    ((key, name),) = cluster.world.commit().federation
+    assert (key, name.service, name.own, name.clusters) == (NAME, "shop/reviews", True, ())
 
 
 def test_the_addresses_of_a_link_are_known_for_probes():
