@@ -23,9 +23,8 @@ async def test_the_service_names_the_gateway_until_its_pods_have_the_label(two_a
         await rig.start("east-0")
 
         def is_named():
-            return "requests from gateway shop/edge" in str(
-                east.conditions(kube_object("Service", "web", "shop"))
-            )
+            conditions = east.conditions(kube_object("Service", "web", "shop"))
+            return "gateway shop/edge cannot call other networks" in str(conditions)
 
         await until(is_named, pause=0.2)
         create(api, labelled(proxy, {"gateway.istio.io/managed": "istio.io-gateway-controller"}))
