@@ -7,7 +7,7 @@ from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.session import PeerState
 from peerd.status.conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Condition
-from peerd.status.gateway_conditions import PENDING, Path, PeerFacts
+from peerd.status.gateway_conditions import CONNECTION, PENDING, Path, PeerFacts
 
 # The shortest time between two writes of a condition when only the message changes, as after a failed dial.
 _MESSAGE_SECONDS = 60.0
@@ -54,6 +54,8 @@ class LinkDebounce:
         previous, since = self._conditions.get((key, condition.type), (None, now))
         if previous == condition:
             return condition, inf
+        if previous is not None and self._may_be_refused_again(key, previous):
+            return previous, now + 1.0
         has_relapsed = condition.type == DATA_PLANE and self._has_relapsed(key, previous, condition)
         if (
             previous is not None
@@ -67,6 +69,13 @@ class LinkDebounce:
             now if previous is not None else now - _MESSAGE_SECONDS,
         )
         return condition, inf
+
+    def _may_be_refused_again(self, key: ObjectKey, shown: Condition) -> bool:
+        """Return whether a refused link has only dialled again. The refusal comes after the streams open."""
+        if shown.type != CONNECTED or (shown.status, shown.reason) != CONNECTION[PeerState.REFUSED]:
+            return False
+        peer = self._peer(key)
+        return peer is not None and peer.state is PeerState.SYNCING
 
     def _has_relapsed(self, key: ObjectKey, shown: Condition | None, new: Condition) -> bool:
         """Return whether a link shows that its probes have failed again, and is still not stable."""
