@@ -59,9 +59,12 @@ class ClosedPods:
         return ctx.get(self._has_any, ONLY) is not None
 
     def is_isolated(self, ctx: Context, info: ServiceInfo) -> bool:
-        """Return whether a NetworkPolicy judges each call that a peer sends to a service."""
-        pods = self._entered(ctx, info)
-        return bool(pods) and all(self._isolating(ctx, each) for each in pods)
+        """Return whether NetworkPolicies judge each call of a peer, and none admits all namespaces."""
+        guards = [(pods, self._isolating(ctx, pods)) for pods in self._entered(ctx, info)]
+        return bool(guards) and all(
+            policies and not any(admits_all_pods(each, pods, HBONE_PORT) for each in policies)
+            for pods, policies in guards
+        )
 
     def stays_local(self, ctx: Context, info: ServiceInfo) -> list[NetworkPolicy]:
         """Return the NetworkPolicies of a service that do not consent to calls between clusters."""

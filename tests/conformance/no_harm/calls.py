@@ -170,7 +170,10 @@ class Network:
 
     def _through_our_gateway(self, caller: End, call: Call) -> Endings:
         """A global name with weights reaches our own Pods in this way."""
-        yield from self._behind_gateway(caller, EAST.name, call)
+        if self._policies[EAST.name].lets_out(caller, self._named[EAST.name, "istio-system", "eastwest"]):
+            yield from self._behind_gateway(caller, EAST.name, call)
+        else:
+            yield Ending(EAST.name, None, EGRESS), 1
 
     def _through_gateway(self, caller: End, name: str, port: int, call: Call) -> Endings:
         site = self._setup.site(name)

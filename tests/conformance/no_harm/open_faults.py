@@ -9,6 +9,9 @@ from tests.conformance.no_harm.setups import FOR_METRICS
 
 INTERNET = "an egress policy for the internet lets its Pods call a peer's public gateway"
 ONLY_METRICS = "no peer stands by while our ready Pods serve only ports for metrics"
+ONLY_OWN_PORTS = (
+    "no peer stands by while our ready Pods lack the main port, and serve only ports that it lacks"
+)
 WALLED_WAYPOINT = "an ingress gateway enters a peer's waypoint that may not call its own Pods"
 
 
@@ -20,5 +23,9 @@ def open_fault_of(harm: Harm) -> str:
         return WALLED_WAYPOINT if {*harm.place.admits} <= {"nobody", "the gateway", "Pods of peers"} else ""
     served = {port for port in setup.east.numbers if setup.east.serving(port)}
     has_only_metrics = served <= FOR_METRICS and not FOR_METRICS.issuperset(setup.east.numbers)
-    is_in_peer = harm.verb == FAILS and harm.ending.cluster != "east"
-    return ONLY_METRICS if is_in_peer and setup.is_addon and has_only_metrics else ""
+    if not (setup.is_addon and harm.verb == FAILS and harm.ending.cluster != "east"):
+        return ""
+    main_port = min(setup.east.numbers, key=lambda port: port in FOR_METRICS)
+    common = set.intersection(*({*place.numbers} for place in setup.clusters.values()))
+    has_only_own = main_port not in served and served.isdisjoint(common - FOR_METRICS)
+    return ONLY_METRICS if has_only_metrics else ONLY_OWN_PORTS if has_only_own else ""

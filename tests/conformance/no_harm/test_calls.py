@@ -13,7 +13,13 @@ from msgspec.structs import replace
 from tests.conformance.no_harm import clusters as rig
 from tests.conformance.no_harm.calls import DENY, EGRESS, INGRESS, NO_TUNNEL
 from tests.conformance.no_harm.harms import FAILS, PASSES, STAYS_HOME, harms_of
-from tests.conformance.no_harm.open_faults import INTERNET, ONLY_METRICS, WALLED_WAYPOINT, open_fault_of
+from tests.conformance.no_harm.open_faults import (
+    INTERNET,
+    ONLY_METRICS,
+    ONLY_OWN_PORTS,
+    WALLED_WAYPOINT,
+    open_fault_of,
+)
 from tests.conformance.no_harm.search import faults_of, shrunk
 from tests.conformance.no_harm.setups import Egress, Place, Pod, Rule, Setup, draw
 from tests.conformance.no_harm.true_limits import TRUE_LIMITS, limit_of
@@ -44,6 +50,7 @@ WITHIN_LIMITS = {
 WITH_OPEN_FAULTS = {
     INTERNET: pair(egress=(Egress("web", "the internet"),)),
     ONLY_METRICS: pair(Place(("9000:grpc", "9102"), (Pod(old=True),)), Place(("9000:grpc",))),
+    ONLY_OWN_PORTS: pair(Place(("9000:grpc", "80"), (Pod(old=True),)), Place(("9000:grpc",))),
     WALLED_WAYPOINT: pair(
         west=Place(admits=("the gateway",)), waypoint=True, ingress="managed", route="HTTPRoute shop"
     ),
@@ -69,6 +76,12 @@ def test_a_peer_stands_by_although_our_pods_lack_the_first_port(clusters, west, 
     ports = "9000:grpc", "80"
     setup = pair(Place(ports, (Pod(old=True),)), replace(west, ports=ports), **options)
     assert not list(harms_of(setup, clusters, Counter()))
+
+
+@pytest.mark.parametrize("mode", ["addon", "standalone"])
+def test_a_network_policy_that_admits_all_namespaces_does_not_replace_ours(clusters, mode):
+    setup = pair(Place(admits=("shop and web",)), Place(admits=("all namespaces",)))
+    assert not list(harms_of(replace(setup, mode=mode), clusters, Counter()))
 
 
 def test_the_manual_lists_exactly_the_true_limits():

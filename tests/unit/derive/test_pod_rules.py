@@ -163,7 +163,8 @@ CASES = {
     "a DENY for other Pods": ([deny(labels={"tier": "db"})], [], OPEN),
     "a dry run here": ([deny(annotations={"istio.io/dry-run": "true"})], [], OPEN),
     "very many": ([deny(*MANY)], [deny(*reversed(MANY))], OPEN),
-    "a NetworkPolicy there too": ([ingress()], [ingress({"namespaceSelector": {}})], OPEN),
+    "a NetworkPolicy there too": ([ingress()], [ingress(GATEWAY)], OPEN),
+    "one there that admits all namespaces": ([ingress()], [ingress({"namespaceSelector": {}})], CLOSED),
     "a NetworkPolicy that names the gateway": ([ingress(GATEWAY)], [], OPEN),
 }
 
