@@ -252,7 +252,7 @@ async def restarted(pair: CheckedPair) -> AsyncIterator[None]:
     domain = {"metadata": {"annotations": {"gateway.istio.io/trust-domain": "west.local"}}}
     await asyncio.to_thread(admin.patch, pair.east.gateway(pair.west), domain)
     await asyncio.to_thread(grant, pair.east.api, rights={"listSecrets": True})
-    istiod = Istiod(pair.east.api, pair.east.root / "istiod", pair.east._issuer, "east")
+    istiod = Istiod(pair.east.api, pair.east.root / "istiod", pair.east.issuer, "east")
     await istiod.start({})
     addon = "--mode=addon", f"--mirror-addr=127.0.0.1:{unused_ports(1)[0]}", *istiod.arguments()
     await asyncio.to_thread(admin.create, REMOTE_SECRET)

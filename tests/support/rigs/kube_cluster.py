@@ -108,6 +108,7 @@ class KubeCluster:
         self.root = root
         self.replicas: dict[str, Replica] = {}
         self.operator_token = ""
+        self.issuer = issuer
         self._ca = ca_create.make_cluster_ca(issuer, name, time.time()) if issuer else {}
         self.flags = flags
         self.gateway_port = 0
