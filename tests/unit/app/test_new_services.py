@@ -9,8 +9,8 @@ from peerd.app.pipeline import Pipeline
 from peerd.limits import NEW_SERVICES_S
 from peerd.model.mesh import Settings
 from peerd.model.resource import ADDRESS
+from peerd.standalone.world import StandaloneWorld
 from peerd.transport.tasks import Slice
-from peerd.world import World
 from tests.support.rigs.clusters import gone, pod, service
 from tests.support.rigs.delta import ztunnel_store
 from tests.support.rigs.virtual import virtual
@@ -19,7 +19,7 @@ from tests.support.waiting import cancel
 BATCH_SECONDS = 0.3
 
 
-class SlowWorld(World):
+class SlowWorld(StandaloneWorld):
     """Each batch pauses once, and `_busy_machine` makes that pause long."""
 
     has_paused = False

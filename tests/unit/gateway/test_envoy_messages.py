@@ -166,7 +166,7 @@ def test_the_route_names_no_service():
         "malformed-authority",
         "not-connect",
     ]
-    assert host.routes[4].call_share.cluster_header == ":authority"
+    assert host.routes[4].route.cluster_header == ":authority"
 
 
 @pytest.mark.parametrize("name", [NAME, "a.b:1", "x-1.y.z.example:65535", "a.b.svc.cluster.local:80"])
