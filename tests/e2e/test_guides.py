@@ -90,9 +90,7 @@ def _link_and_look(reader, both):
             cluster.until(partial(cluster.ready, "istio-eastwest"), "the gateway is ready")
 
     reader.follow("docs/platform/link.md", "Link two clusters", between=wait_for_gateways)
-    assert "issuer-sha256" in reader.follow(
-        "docs/platform/link.md", "Link a cluster that you have no access to"
-    )
+    assert "  CA: " in reader.follow("docs/platform/link.md", "Link a cluster that you have no access to")
     assert "links/west.yaml" in reader.follow("docs/platform/link.md", "Links in Helm, Argo CD or Flux")
     reader.follow("docs/apps/share-a-service.md", "Make a service global")
     reader.sees("Routed=True.*go to this cluster, west")
