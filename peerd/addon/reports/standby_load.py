@@ -15,6 +15,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.problems import keyed, some_of
+from peerd.model.dangers import Proxies
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
 from peerd.model.problems.addon import AddonProblem
@@ -65,8 +66,9 @@ class StandbyLoad:
         imported, host = peer.facts.imported, info.service.hostname
         if cause := self._waypoints.standby_cause(ctx, info, imported, host):
             return cause
-        if dangers := peer.call_share.keeping_out:
-            return dangers[0].cause
+        for danger in peer.call_share.keeping_out:
+            if danger.is_fault or danger.proxies is not Proxies.ENVOYS:  # or else no Envoy is known to call
+                return danger.cause
         if peer.is_direct and not {pods.locality for pods in name.local_endpoints}.isdisjoint(
             localities_of(imported)
         ):
