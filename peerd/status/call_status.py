@@ -1,4 +1,4 @@
-"""Decides whether the calls of a name work, and says why not. No other code decides that."""
+"""Decides whether the calls of a name work, and says why not. service_conditions.py adds dropped calls."""
 
 from collections.abc import Collection
 
