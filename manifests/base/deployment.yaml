@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
     istio.io/rev: default
 spec:
   replicas: 2
@@ -28,7 +28,7 @@ spec:
         app.kubernetes.io/instance: peerd
         app.kubernetes.io/name: peerd
         app.kubernetes.io/part-of: peerd
-        app.kubernetes.io/version: 0.12.0
+        app.kubernetes.io/version: 0.13.0
         istio.io/dataplane-mode: none
         istio.io/rev: default
         sidecar.istio.io/inject: 'false'
@@ -49,7 +49,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: peerd
-        image: peerd:0.12.0
+        image: peerd:0.13.0
         imagePullPolicy: IfNotPresent
         args:
         - serve
@@ -58,7 +58,7 @@ spec:
         - --cluster-id=Kubernetes
         - --state-dir=/var/lib/peerd
         - --gateway-addr=:15016
-        - --gateway-image=peerd:0.12.0
+        - --gateway-image=peerd:0.13.0
         - --trusted-gateway-namespaces=istio-eastwest
         - --kiali-addr=127.0.0.1:8080
         env:

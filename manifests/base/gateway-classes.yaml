@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   controllerName: peerd.io/eastwest-controller
   description: An east-west gateway of upstream Envoy, run by peerd
@@ -20,7 +20,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   controllerName: istio.io/unmanaged-gateway
   description: Another cluster, the peer behind its east-west gateway

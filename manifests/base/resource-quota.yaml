@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   hard:
     pods: '1000'

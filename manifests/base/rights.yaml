@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   matchConditions:
   - name: by-peerd
@@ -50,7 +50,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   matchConditions:
   - name: by-peerd
@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   matchConditions:
   - name: by-peerd
@@ -151,7 +151,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   matchConditions:
   - name: by-peerd
@@ -169,7 +169,7 @@ spec:
       - UPDATE
   variables:
   - name: image
-    expression: '"peerd:0.12.0"'
+    expression: '"peerd:0.13.0"'
   - name: envoyImage
     expression: '"docker.io/envoyproxy/envoy:distroless-v1.40.2"'
   - name: pod
@@ -268,7 +268,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   matchConditions:
   - name: by-peerd
@@ -328,7 +328,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
   name: peerd-istio-system-rights
 spec:
   matchConstraints:
@@ -414,7 +414,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   policyName: peerd-istio-system-gateway-objects
   validationActions:
@@ -428,7 +428,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   policyName: peerd-istio-system-gateway-accounts
   validationActions:
@@ -450,7 +450,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   policyName: peerd-istio-system-gateway-selectors
   validationActions:
@@ -472,7 +472,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   policyName: peerd-istio-system-gateway-pods
   validationActions:
@@ -486,7 +486,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   policyName: peerd-istio-system-own-objects
   validationActions:
@@ -499,7 +499,7 @@ metadata:
     app.kubernetes.io/instance: peerd
     app.kubernetes.io/name: peerd
     app.kubernetes.io/part-of: peerd
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
   name: peerd-istio-system-rights
 spec:
   policyName: peerd-istio-system-rights

@@ -240,7 +240,7 @@ class ServeConfig(Record, frozen=True):
             "IMAGE",
             "If this is set, peerd runs the Gateways of class istio-eastwest. The value is the image of peerd"
             " for their Pods.",
-            "registry.example.com/peerd:0.12.0",
+            "registry.example.com/peerd:0.13.0",
             default="peerd runs no gateways",
             form=forms.IMAGE,
             may_be_empty=True,

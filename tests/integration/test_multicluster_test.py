@@ -109,7 +109,7 @@ async def test_a_one_way_link_passes_and_only_the_own_namespace_is_written(rig):
     labels = in_west["Namespace"][0]["metadata"]["labels"]
     # The API server has admitted the Pods under this label.
     assert (labels["pod-security.kubernetes.io/enforce"], labels["team"]) == ("restricted", "mesh")
-    assert [pod["spec"]["containers"][0]["image"] for pod in in_west["Pod"]] == ["peerd:0.12.0"] * 3
+    assert [pod["spec"]["containers"][0]["image"] for pod in in_west["Pod"]] == ["peerd:0.13.0"] * 3
     assert [(each["metadata"]["name"], each["data"]) for each in in_east["Secret"]] == [("registry", LOGIN)]
     assert in_east["Pod"][0]["spec"]["imagePullSecrets"] == [{"name": "registry"}]
     assert "west: going on without the pull secret registry" in progress

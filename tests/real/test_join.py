@@ -35,7 +35,7 @@ def operator(empty, tmp_path, request):
 
 def follow(operator, page, heading, options=""):
     """Run the commands of a section, and answer its question with yes."""
-    text = "".join(commands(page, heading)).replace("registry.example.com/peerd:0.12.0", NEW_IMAGE)
+    text = "".join(commands(page, heading)).replace("registry.example.com/peerd:0.13.0", NEW_IMAGE)
     text = text.replace("--namespace shop", f"--namespace {NAMESPACE}")
     text = text.replace("--image", "--values small.yaml --image")  # test clusters may have one small node
     return operator.run(f"{text.rstrip()} {options} <<< y")

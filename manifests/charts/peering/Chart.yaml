@@ -2,6 +2,6 @@ apiVersion: v2
 name: peering
 description: The east-west gateway of one cluster, and the clusters that it is linked to
 type: application
-version: 0.12.0
-appVersion: 0.12.0
+version: 0.13.0
+appVersion: 0.13.0
 kubeVersion: ">=1.28.0-0"

@@ -108,7 +108,7 @@ def test_two_clusters_join_with_helm_and_kubectl_alone(apart):
 
         follow(
             "Let peerd write the files",
-            "registry.example.com/peerd:0.12.0",
+            "registry.example.com/peerd:0.13.0",
             f"{NEW_IMAGE} --values small.yaml",
         )
         (link,) = values(apart.operator.folder, "east", "peering")["remote"]["items"]

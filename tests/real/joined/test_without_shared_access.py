@@ -23,7 +23,7 @@ TEAMS, GIT = "docs/start/join-two-teams.md", "docs/start/join-from-git.md"
 
 
 def _ours(text):
-    return text.replace("registry.example.com/peerd:0.12.0", f"{NEW_IMAGE} --values small.yaml")
+    return text.replace("registry.example.com/peerd:0.13.0", f"{NEW_IMAGE} --values small.yaml")
 
 
 def _local_calls(team):

@@ -131,7 +131,7 @@ def overview(cluster, **more):
         "lineage": f"{cluster}-uid",
         "network": f"{cluster}-net",
         "trustDomain": "cluster.local",
-        "version": "0.12.0",
+        "version": "0.13.0",
         "mode": "standalone",
         "systemNamespace": "istio-system",
         "identity": "spiffe://cluster.local/ns/istio-system/sa/peerd",

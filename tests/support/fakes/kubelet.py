@@ -94,5 +94,5 @@ def peerd_pod(name: str, node: str, *, port: int = 15014, **labels: str) -> dict
     tree: dict[str, Any] = pod(name, "peerd", "10.244.0.2", namespace=SYSTEM, node=node, ambient=False)
     tree["metadata"]["labels"] = {"app.kubernetes.io/name": "peerd", "app": "istiod", **labels}
     ports = [{"name": "http-monitoring", "containerPort": port}]
-    tree["spec"]["containers"] = [{"name": "peerd", "image": "peerd:0.12.0", "ports": ports}]
+    tree["spec"]["containers"] = [{"name": "peerd", "image": "peerd:0.13.0", "ports": ports}]
     return tree

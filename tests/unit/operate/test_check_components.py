@@ -139,7 +139,7 @@ def test_istios_programs_are_at_most_one_minor_version_apart(tag, level):
     old["spec"]["containers"][0]["image"] = f"docker.io/istio/install-cni:{tag}"
     line, _ = lines(components.versions, cluster("east", ztunnel_pods=(new,), istio_cni_pods=(old,)))
     assert line.level is level
-    assert f"peerd 0.12.0, ztunnel 1.32.0, istio-cni {tag}" in line.text
+    assert f"peerd 0.13.0, ztunnel 1.32.0, istio-cni {tag}" in line.text
 
 
 def test_the_features_that_connected_ztunnels_lack_are_named():
