@@ -101,6 +101,7 @@ class World:
         self.engine = Engine()
         self.inputs = Inputs(self.engine, settings)
         self._reported: dict[tuple[str, Any], Exception] = {}
+        self._problems: list[Collection[str, Diagnostic]] = []  # all tables that are reported so far
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
         self.given = given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
         self._pod_policies = PodPolicies(self.engine, given, ClosedPods(self.engine, given))
@@ -118,6 +119,7 @@ class World:
         self._outputs += [(field, self.engine.output(table)) for table in tables]
 
     def _report(self, *tables: Collection[str, Diagnostic]) -> None:
+        self._problems += tables
         self._commit_as("diagnostics", *tables)
 
     def _read_cluster(self, settings: Settings) -> Given:

@@ -51,8 +51,8 @@ class AddonWorld(World):
         self._assignments = generation.assignments.values
         self._commit_objects(*generation.tables)
         self._commit_mirrors(tables, generation)
-        self._report_shares(tables, generation, obstacles, differences)
         self._report_limits(tables, generation, weights)
+        self._report_shares(tables, generation, obstacles, differences)  # the status reads these problems
         for endpoints in (past.endpoints, self._configure_gateways().endpoints):
             grouped = self._exports.groups.add_to(engine, endpoints, avoided=generation.avoided)
             self._commit_as("gateway_endpoints", grouped)
@@ -103,12 +103,14 @@ class AddonWorld(World):
             "unusual shares by name", shown, lambda _c, _k, to: to.call_shares or None
         )
         backends = Backends(engine, given, tables.routing, shown, self._serve_subsets(given, subsets))
-        status = NameStatus(engine, given, tables, obstacles, call_shares, backends=backends.table)
-        self._commit_as("federation", status.table)
-        self._commit_as("call_shares", engine.derive_many("unusual shares", call_shares, by_link))
         self._report(
             shares.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, call_shares)
         )
+        status = NameStatus(
+            engine, given, tables, obstacles, call_shares, problems=self._problems, backends=backends.table
+        )
+        self._commit_as("federation", status.table)
+        self._commit_as("call_shares", engine.derive_many("unusual shares", call_shares, by_link))
         self.served_names = names = IstiodServedNames(given, tables, differences, call_shares, status)
         names.follow(shown, clusters_of_subsets(engine, given, assignments, subsets.table), tables.past)
 

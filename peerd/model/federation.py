@@ -239,6 +239,7 @@ class FederatedName(Record, frozen=True):
     has_sidecars: bool = False  # an idle peer has ready Pods with a sidecar, which some callers reach
     losses: Losses | None = None  # derivation leaves None; peerd/status/call_watch.py knows the past
     steered_with: str = ""  # the annotations of `steered_by`, each with its object
+    dropped: Diagnostic | None = None  # a NetworkPolicy, our gateway or a peer's refusal fails some calls
 
     @property
     def has_moved(self) -> bool:

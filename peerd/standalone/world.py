@@ -42,9 +42,9 @@ class StandaloneWorld(World):
         unusual = unusual_shares(engine, tables.routing, tables.override_shares)
         earlier = engine.index("unusual shares by name", unusual, lambda key, _call_share: (key[0],))
         call_shares = NearestClusters(engine, given, tables, earlier).call_shares
-        status = NameStatus(engine, given, tables, obstacles, call_shares)
+        self._report(tables.outbound.diagnostics(engine, earlier))
+        status = NameStatus(engine, given, tables, obstacles, call_shares, problems=self._problems)
         self._commit_as("federation", status.table)
         self._commit_as("call_shares", unusual)
-        self._report(tables.outbound.diagnostics(engine, earlier))
         self.served_names = ServedNames(given, tables, differences, call_shares, status)
         self.served_names.earlier = earlier.values

@@ -1,4 +1,4 @@
-"""Decides whether the calls of a name work, and says why not. service_conditions.py adds dropped calls."""
+"""Decides whether the calls of a name work, and says why not. No other code decides that."""
 
 from collections.abc import Collection
 
@@ -9,6 +9,9 @@ from peerd.model.call_status import WORKS, CallState, CallStatus
 from peerd.model.dangers import Danger
 from peerd.model.federation import FederatedName
 from peerd.model.printable import some
+from peerd.model.problems.addon import AddonProblem
+from peerd.model.problems.network_policies import NetworkPolicyProblem
+from peerd.model.problems.waypoints import RefusedProblem
 from peerd.model.routing import FAULT_FIXES, LOSS_FIX, Effect, Reason
 
 _SEE_SERVICE = "read the Service's conditions in {cluster}"
@@ -21,6 +24,14 @@ _START_PODS = "start Pods in a linked cluster that shares the Service, unless it
 SEE_PROBLEM = "`peerd check` names the object and the field to correct"
 CLOSING = frozenset({Reason.CLOSED, Reason.NO_GLOBAL_NAMES})
 UNREADY = "has Pods, but none that is ready and reachable"
+DROPPED_BY = {
+    NetworkPolicyProblem.NetworkPolicyFailsCalls.code: "NetworkPolicy",
+    AddonProblem.GatewayReplicaFailsCalls.code: "OwnGateway",
+    RefusedProblem.PeerRefusesWaypoint.code: "Refused",
+    RefusedProblem.PeerRefusesIngress.code: "Refused",
+    RefusedProblem.PeerRefusesRoute.code: "Refused",
+}
+"""The problems of a Service that fail calls to its peers, each with its reason in the condition `Routed`."""
 
 
 def called_clusters(cluster: str, name: FederatedName) -> tuple[str, ...]:
@@ -34,6 +45,8 @@ def state_of(name: FederatedName) -> CallState:
     if name.routes.cut_off or name.routes.idle_backends:
         # A route may lead to a version that nobody runs at the moment.
         return CallState.NO_PATH if _faulty(name) else CallState.NO_ENDPOINTS
+    if name.dropped:
+        return CallState.SOME_FAIL
     if name.lossy:
         return CallState.LOSSY
     if name.uses_own_endpoints and _failing(name):
@@ -85,7 +98,7 @@ def status_of(cluster: str, name: FederatedName) -> CallStatus:
         fix = "give that backend a ready Pod in a healthy cluster, or change the route"
         return CallStatus(state, cause, fix)
     if state in {CallState.LOSSY, CallState.SOME_FAIL}:
-        return _on_lossy_path(cluster, name) if state is CallState.LOSSY else _despite_dangers(cluster, name)
+        return _on_lossy_path(cluster, name) if state is CallState.LOSSY else _failing_in_part(cluster, name)
     if state is CallState.MOVED:
         return _caused_by(state, cluster, name, dict(name.losses) if name.losses else _faulty(name))
     if name.effect is Effect.FAILING:
@@ -106,12 +119,15 @@ def _on_lossy_path(cluster: str, name: FederatedName) -> CallStatus:
     )
 
 
-def _despite_dangers(cluster: str, name: FederatedName) -> CallStatus:
+def _failing_in_part(cluster: str, name: FederatedName) -> CallStatus:
+    called = called_clusters(cluster, name)
+    if name.dropped:
+        return CallStatus(CallState.SOME_FAIL, name.dropped.message, name.dropped.fix, called=called)
     dangers = _failing(name)
     cause = some([f"{peer} fails some calls, because {each.cause}" for peer, each in dangers.items()])
     first, danger = next(iter(dangers.items()))
     fix = f"send no calls to {first} until {danger.end}"
-    return CallStatus(CallState.SOME_FAIL, cause, fix, tuple(dangers), called=called_clusters(cluster, name))
+    return CallStatus(CallState.SOME_FAIL, cause, fix, tuple(dangers), called=called)
 
 
 def _without_endpoints(state: CallState, cluster: str, name: FederatedName) -> CallStatus:

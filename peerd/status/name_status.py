@@ -1,5 +1,6 @@
 """Derives which clusters serve each hostname and which get its calls, for the status of its Service."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from peerd.derive.combined.given_names import GivenNames
@@ -11,11 +12,13 @@ from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.limits import STATUS_NAMES
 from peerd.model.audience import EVERYBODY
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName, FederatedService, FederationScope, RouteStatus
 from peerd.model.routing import ClusterShare, Effect, Reason, effect_of
 from peerd.model.service_details import Importers
 from peerd.routing.tables import RoutingTables
 from peerd.routing.unusual_shares import SharesByName
+from peerd.status.call_status import DROPPED_BY
 
 _NO_ROUTES = RouteStatus()
 _FOR_ALL = {only: Importers((EVERYBODY,), segment_only=only) for only in (False, True)}
@@ -32,6 +35,7 @@ class NameStatus:
         obstacles: Obstacles,
         call_shares: SharesByName,
         *,
+        problems: Sequence[Collection[str, Diagnostic]],
         backends: Collection[str, RouteStatus] | None = None,
     ) -> None:
         self._bridges = tables.exports.bridges
@@ -51,6 +55,8 @@ class NameStatus:
         self._grants = tables.grants
         self._unusual = call_shares
         self._obstacles = obstacles.table
+        drops = engine.distinct("drops of calls", problems, lambda to: [to] if to.code in DROPPED_BY else [])
+        self._drops = engine.index("drops of calls by object", drops, lambda _key, drop: [drop.object])
         joined: tuple[Collection[str, Any], ...] = (
             call_shares,
             tables.routing.plans,
@@ -99,6 +105,7 @@ class NameStatus:
         scoped = None if is_serving else ctx.get(self._scoped, service)
         if scoped is not None and self._has_pods(ctx, scoped.info.key):
             unready.append(self._cluster)
+        is_local = first.host == self._local_host(first.name, first.namespace)
         return FederatedName(
             service=service,
             host=first.host,
@@ -110,7 +117,7 @@ class NameStatus:
             importers=self._importers(ctx, service) if any(not to.peer for to in definitions) else None,
             mode=self._mode,
             only_asked_names=self._only_asked_names,
-            is_local=first.host == self._local_host(first.name, first.namespace),
+            is_local=is_local,
             ordinary_host="" if clusters else self._ordinary_host(ctx, service),
             idle_here=own and not is_serving and ctx.get(self._routed, service) is None,
             idle=tuple(idle[: STATUS_NAMES.value]),
@@ -127,7 +134,14 @@ class NameStatus:
             rollouts=ctx.find(self._rollouts.running, service)[: STATUS_NAMES.value] if own else (),
             unready=tuple(sorted(unready)),
             has_sidecars=any(offer.sidecars for offer in offers.values()),
+            dropped=self._dropped(ctx, service, may_be_spared=not called and not is_local),
         )
+
+    def _dropped(self, ctx: Context, service: str, *, may_be_spared: bool) -> Diagnostic | None:
+        """Spare a global name that calls no peer, if the drop can be that of the ordinary name."""
+        drops = ctx.find(self._drops, f"Service/{service}")
+        scoped = ctx.get(self._scoped, service) if drops and may_be_spared else None
+        return None if scoped and scoped.reach.takeover else min(drops, default=None)
 
     def _importers(self, ctx: Context, service: str) -> Importers | None:
         scoped = None if is_per_pod_or_cluster(service) else ctx.get(self._scoped, service)

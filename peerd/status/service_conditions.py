@@ -21,13 +21,12 @@ from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
-from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.routing import SteeringProblem
-from peerd.model.problems.waypoints import ClosedProblem, RefusedProblem
+from peerd.model.problems.waypoints import ClosedProblem
 from peerd.model.routing import LOSSY, REFUSALS, Effect, Reason
 from peerd.model.service_details import DETAILS, Importers, ServiceDetails
-from peerd.status.call_status import CLOSING, UNREADY, fails_at_backend, own_failure, state_of
+from peerd.status.call_status import CLOSING, DROPPED_BY, UNREADY, fails_at_backend, own_failure, state_of
 from peerd.status.conditions import PROBLEM, Condition, false, problem, true
 
 FEDERATED = "peering.peerd.io/Federated"
@@ -67,10 +66,6 @@ _ROUTED_REASONS = (NO_WAY, "NoEndpoints", BACKEND_CUT_OFF, LOSSY, CALLS_FAIL, MO
 _WITHOUT_PODS = {"OnlyElsewhere", "NoEndpoints", ReachProblem.PeersLeftOut.reason}  # reasons of Reachable
 _FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY, Reason.LOSSY}
 _MARKED = REFUSALS | CLOSING | _FAULTS
-_DROPPED_BY = {
-    NetworkPolicyProblem.NetworkPolicyFailsCalls.code: "NetworkPolicy",
-    AddonProblem.GatewayReplicaFailsCalls.code: "OwnGateway",
-}
 _BEFORE_STEERING = {AddonProblem.DistributionBeforeSteering.code, SteeringProblem.WeightsAreRounded.code}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
@@ -116,7 +111,7 @@ def service_conditions(
             or _with_window_hint(_with_export_to(_reachable(names, routed), importers), names),
         ]
     if routed is not None:
-        conditions.append(_with_failures(_with_lost_weights(routed, names, diagnostics), diagnostics))
+        conditions.append(_with_drop(_with_lost_weights(routed, names, diagnostics), names))
     if refused := [each for each in diagnostics if condition_of(each) == TAKEOVER]:
         conditions.append(false(TAKEOVER, "Refused", _text(refused)))
     if left_open := [each for each in diagnostics if each.code == ProcessProblem.NameStillOpen.code]:
@@ -317,12 +312,13 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     causes += [
         f"by {other.host}, {to.cluster} {to.call_share.text}" for other, to in further[: STATUS_NAMES.value]
     ]
-    routed = _with_backends(
+    if reason != LOSSY and any(
+        other.steered_by and state_of(other) is CallState.SOME_FAIL for other in names
+    ):
+        reason = CALLS_FAIL
+    return _with_backends(
         name, reason, [f"calls to {name.host} go to {called}", *causes, *name.routes.other_shares]
     )
-    in_use = (other for other in names if other is name or other.steered_by)
-    fails = routed.status == "True" and CallState.SOME_FAIL in map(state_of, in_use)
-    return false(ROUTED, CALLS_FAIL, routed.message) if fails else routed
 
 
 def _with_lost_weights(
@@ -339,19 +335,12 @@ def _with_lost_weights(
     return msgspec.structs.replace(routed, message=f"{routed.message}; but {causes[0].message}")
 
 
-def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
-    """Make `Routed` false while a NetworkPolicy or our own gateway drops calls, or the peer refuses them."""
-    for each in (
-        sorted(diagnostics) if routed.status == "True" or routed.reason in {LOSSY, CALLS_FAIL} else ()
-    ):
-        if reason := fails_calls(each):
-            return false(ROUTED, reason, f"{routed.message}; {each.message}")
-    return routed
-
-
-def fails_calls(problem: Diagnostic) -> str:
-    """Return the reason of `Routed` for a problem of a Service that fails calls to its peers, or ""."""
-    return "Refused" if RefusedProblem.has(problem) else _DROPPED_BY.get(problem.code, "")
+def _with_drop(routed: Condition, names: Iterable[FederatedName]) -> Condition:
+    """Name what drops calls, unless `Routed` has a worse cause."""
+    drop = next((name.dropped for name in names if name.dropped), None)
+    if drop is None or not (routed.status == "True" or routed.reason in {LOSSY, CALLS_FAIL}):
+        return routed
+    return false(ROUTED, DROPPED_BY[drop.code], f"{routed.message}; {drop.message}")
 
 
 def _by_routes(name: FederatedName) -> Condition:
@@ -361,8 +350,7 @@ def _by_routes(name: FederatedName) -> Condition:
     if name.routes.cut_off:
         return false(ROUTED, BACKEND_CUT_OFF, name.routes.cut_off)
     text = f"calls to {name.host} go to the backends of {name.routes.diverted_by}"
-    routed = _with_backends(name, _routed_reason(name), [text])
-    return false(ROUTED, CALLS_FAIL, routed.message) if routed.reason == CALLS_FAIL else routed
+    return _with_backends(name, _routed_reason(name), [text])
 
 
 def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Condition:
@@ -372,14 +360,13 @@ def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Co
         f"the backend {to.host} is served by {to.clusters}" + (f" ({to.faults})" if to.faults else "")
         for to in backends
     )
+    text = "; ".join([*sentences, *answers])
     if reason == LOSSY:
-        harm = (
-            f"some calls to {some(list(name.lossy))} are slow or fail, but other clusters have too few Pods"
-        )
-        return false(ROUTED, LOSSY, "; ".join([*sentences, *answers, harm]))
-    return true(
-        ROUTED, MOVED if any(to.faults for to in backends) else reason, "; ".join([*sentences, *answers])
-    )
+        harm = f"some calls to {some(list(name.lossy))} are slow or fail"
+        return false(ROUTED, LOSSY, f"{text}; {harm}, but other clusters have too few Pods")
+    if reason == CALLS_FAIL:
+        return false(ROUTED, CALLS_FAIL, text)
+    return true(ROUTED, MOVED if any(to.faults for to in backends) else reason, text)
 
 
 def _routed_reason(name: FederatedName) -> str:

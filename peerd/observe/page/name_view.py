@@ -62,8 +62,7 @@ def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -
         explanation = explain(call := replace(call, port=0), view)
     elif choice.port and not call.port:
         hints.append("A port is a number from 1 to 65535. The first port is shown.")
-    explanation, service = _for_readers(explanation), f"Service/{served.namespace}/{served.name}"
-    state = verdicts.served_name(served, known.problems_of(service))[0]
+    explanation, state = _for_readers(explanation), verdicts.served_name(served)[0]
     problems = tables.problems(snapshot, _problems(view, call, served))
     # One cluster never sees the Pods of another, so what is unknown says nothing against a name.
     level = (

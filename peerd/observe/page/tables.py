@@ -1,6 +1,6 @@
 """The tables: calls, peers, shared names, clients, the mesh, problems in objects."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from fractions import Fraction
 from functools import partial
 from operator import attrgetter
@@ -142,13 +142,6 @@ def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
         return search in key.lower() or any(names.has(key, each) for each in links)
 
     keys.sort(key=lambda key: (not is_found(key), kind_of_name(key, snapshot) != _ORDINARY))
-    problems: dict[str, list[Diagnostic]] = {}
-    for problem in snapshot.diagnostics:
-        problems.setdefault(problem.object, []).append(problem)
-
-    def state_of(served: ServedName) -> tuple[Diagnostic, ...]:
-        return verdicts.served_name(served, problems.get(f"Service/{served.namespace}/{served.name}", ()))
-
     rows: list[Row] = []
     room = PAGE_NAMES.value
     for key in keys:
@@ -157,13 +150,8 @@ def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
             break
         served = served_name(names, key)
         if served is not None:
-            rows.append(
-                Row(
-                    state_of(served)[0].severity,
-                    " ".join((key, *(to.cluster for to in served.clusters))),
-                    key,
-                )
-            )
+            words = " ".join((key, *(to.cluster for to in served.clusters)))
+            rows.append(Row(verdicts.served_name(served)[0].severity, words, key))
             room -= 1 + len(served.clusters)
     command = f"kubectl label service NAME {SHARING_LABEL}"
     empty = f"No Service is shared yet. To share one, run `{command}` in each cluster."
@@ -173,23 +161,17 @@ def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
         "name",
         ("Name", "Healthy endpoints"),
         rows,
-        partial(_shared_name, snapshot, names, choice, state_of),
+        partial(_shared_name, snapshot, names, choice),
         _unless_unknown(snapshot, "No name is imported from it." if link else empty),
     )
 
 
-def _shared_name(
-    snapshot: Snapshot,
-    names: ServedNames,
-    choice: Choice,
-    state_of: Callable[[ServedName], Sequence[Diagnostic]],
-    key: str,
-) -> Shown:
+def _shared_name(snapshot: Snapshot, names: ServedNames, choice: Choice, key: str) -> Shown:
     served = served_name(names, key)
     if served is None:  # this is the row "more names", or the name was removed after the table was made
         return Shown(key, "", (badge(Level.UNKNOWN, "unknown", "search for a name to see it"),), ("",))
     service = f"{kind_of_name(served.host, snapshot)} of Service {served.namespace}/{served.name}"
-    state, href = state_of(served), choice.view(name=key)
+    state, href = verdicts.served_name(served), choice.view(name=key)
     return Shown(served.host, service, state, (_clusters(served),), href=href)
 
 

@@ -1,7 +1,6 @@
 """The page's verdicts about each peer, flow, name and client: a state, its reason and what to do."""
 
-from collections.abc import Iterable, Mapping
-from itertools import islice
+from collections.abc import Mapping
 
 from msgspec.structs import replace
 
@@ -31,7 +30,6 @@ from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 from peerd.status.call_status import SEE_PROBLEM
 from peerd.status.gateway_conditions import Path, PathFacts, connection_problem, path_problem, with_affected
-from peerd.status.service_conditions import fails_calls
 from peerd.xds.connections import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
@@ -268,12 +266,8 @@ def calls(status: CallStatus) -> Diagnostic:
     return replace(status.diagnostic(""), state=_WORDS[status.state], message=status.cause + rest)
 
 
-def served_name(name: ServedName, problems: Iterable[Diagnostic] = ()) -> tuple[Diagnostic, ...]:
-    """*problems* are those of the name's Service."""
+def served_name(name: ServedName) -> tuple[Diagnostic, ...]:
     found = [calls(name.trouble or WORKS)]
-    if any(to.gateway and to.share and to.reason is not Reason.FARTHER for to in name.clusters):
-        failing = (of_problem("calls fail", each) for each in problems if fails_calls(each))
-        found += (replace(each, severity=Level.ERROR) for each in islice(failing, 1))
     if stale := [each.cluster for each in name.clusters if each.stale]:
         text = f"changes in {some(stale)} do not arrive"
         found.append(badge(Level.WARNING, "stale", text, FAULT_FIXES[Reason.STALE]))

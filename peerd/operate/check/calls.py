@@ -15,6 +15,7 @@ from peerd.operate.check.findings import Line, line_of
 from peerd.operate.pages import NameRow
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import conditions, key_of
+from peerd.status.call_status import DROPPED_BY
 from peerd.status.service_conditions import BACKEND_CUT_OFF, CALLS_FAIL, MOVED, NO_WAY, ROUTED
 
 _NAMED = 5  # the maximum number of names in a finding's text; its details have all
@@ -27,7 +28,7 @@ _STATES = {
     "NoEndpoints": CallState.NO_ENDPOINTS,
     BACKEND_CUT_OFF: CallState.NO_ENDPOINTS,
     LOSSY: CallState.LOSSY,
-    CALLS_FAIL: CallState.SOME_FAIL,
+    **dict.fromkeys((CALLS_FAIL, *DROPPED_BY.values()), CallState.SOME_FAIL),
     MOVED: CallState.MOVED,
 }
 

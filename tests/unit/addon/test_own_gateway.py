@@ -58,6 +58,7 @@ def test_steering_away_from_our_pods_holds_while_a_replica_answers(way, steering
         probe(mesh, FAILING, *silent)
         assert (west(), mesh.east.codes(SERVICE)) == (usual, [FAILS])
         assert conditions(mesh.east)["Routed"].reason == "OwnGateway"
+        assert mesh.east.world.served_names.affected()
     add_replica(mesh, ready=False)
     probe(mesh, RECOVERING, *CLUSTER_IPS)
     assert (west(), mesh.east.codes(SERVICE)) == (usual, [])

@@ -58,6 +58,7 @@ def test_routed_is_false_while_the_peer_refuses_our_waypoint(gaps):
     east.apply([gone("Pod", "shop", "reviews-1")])
     settle(east, west)
     assert (conditions(east)["Routed"].status, errors(east)) == ("False", ["PeerRefusesWaypoint"])
+    assert east.world.served_names.status("shop/reviews.shop.svc.cluster.local").state == "some-fail"
     write(east, allow("client", "new"))
     settle(east, west)
     assert (conditions(east)["Routed"].status, errors(east, west)) == ("True", [])

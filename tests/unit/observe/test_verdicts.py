@@ -7,10 +7,9 @@ import msgspec
 import pytest
 
 from peerd.model.call_status import CallState
-from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.diagnostic import Level
 from peerd.model.federation import PeerInfo
 from peerd.model.problems.checks import CHECKS_PAGE
-from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.resource import ADDRESS, DEBUG
 from peerd.model.traffic import Pair
 from peerd.observe.debug import CertificatesView, PublishingView
@@ -47,13 +46,6 @@ def test_connection_to_a_peer(view, level, word):
     (judged,) = judge(view, Path.REACHED)
     assert (judged.severity, judged.state) == (level, word)
     assert level < Level.WARNING or judged.message
-
-
-def test_a_name_is_not_green_while_a_problem_of_its_service_fails_calls_to_peers():
-    code = NetworkPolicyProblem.NetworkPolicyFailsCalls.code
-    dropped = [Diagnostic("Service/shop/a", "", "it drops them", "allow them", code=code)]
-    assert verdicts.served_name(name("a", ("west", 1)), dropped)[0].code == code
-    assert verdicts.served_name(name("a", ("west", 1, False, 0)), dropped)[0].severity is Level.OK
 
 
 def test_every_state_of_a_peer_is_judged():

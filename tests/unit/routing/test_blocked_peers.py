@@ -5,13 +5,26 @@ from unittest.mock import patch
 import pytest
 import yaml
 
+from peerd.model.diagnostic import Level
+from peerd.observe.page import verdicts
 from tests.support.builders.attached import labelled, waypoint
+from tests.support.builders.kube_objects import GLOBAL
 from tests.support.builders.kube_objects import pod as pod_tree
 from tests.support.builders.network_policies import IN_CLUSTER, IN_NAMESPACE, network_policy, to_ranges
 from tests.support.rigs import two_waypoints
-from tests.support.rigs.addon import BY_RULE, GUARDED, IN_MESH, mesh_of, ours
+from tests.support.rigs.addon import BY_RULE, GUARDED, IN_MESH, ORDINARY, Addon, mesh_of, ours
 from tests.support.rigs.clusters import eastwest_gateway, namespace, pod, put, put_all, service
-from tests.support.rigs.routing import ADDRESSES, FAILING, SERVICE, change, notes, pods, scale
+from tests.support.rigs.routing import (
+    ADDRESSES,
+    FAILING,
+    SERVICE,
+    Mesh,
+    change,
+    notes,
+    pods,
+    routed_of,
+    scale,
+)
 
 CLIENT, BACKUP = pod("client", "client", "10.1.0.50"), pod("backup", "backup", "10.1.0.51")
 JOB = put("Pod", labelled(pod_tree("job", "job", "10.1.0.52"), {"batch.kubernetes.io/job-name": "job-1"}))
@@ -66,6 +79,20 @@ def test_a_blocked_peer_comes_after_a_working_one_and_before_a_dead_one(steering
     assert (mesh.percent(), reported(mesh.east) & (WARNING | ERROR)) == ({"west": 100}, WARNING)
     mesh.probed("west", FAILING)
     assert (mesh.percent(), reported(mesh.east) & (WARNING | ERROR)) == ({"north": 100}, ERROR)
+
+
+@pytest.mark.parametrize("mode", [Addon, lambda *east: Mesh(east)], ids=["addon", "standalone"])
+def test_dropped_calls_are_in_the_status_record_from_which_all_views_print(mode):
+    mesh = mode(ours(BY_RULE | GLOBAL), CLIENT, wall())
+    names, key = mesh.east.world.served_names, f"shop/{ORDINARY}"
+    (problem,) = (each for each in mesh.east.problems(SERVICE) if each.code in ERROR)
+    record = names.status(key)
+    assert (record.state, record.cause, record.fix) == ("some-fail", problem.message, problem.fix)
+    assert key in names.affected()
+    assert verdicts.served_name(names.get(key))[0].severity is Level.ERROR
+    assert routed_of(mesh.east).reason == "NetworkPolicy"
+    mesh.east.apply([wall("", {})])
+    assert (names.affected(), routed_of(mesh.east).status) == ([], "True")
 
 
 def test_on_a_flat_network_a_peer_is_blocked_only_if_all_pods_of_the_service_are():
