@@ -2,16 +2,14 @@
 
 import functools
 import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import ParamSpec
 
 import click
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from peerd.cli.contexts import Names, Session, with_session
-from peerd.cli.parameters import Duration, NonEmptyPath, Text, UserPath
+from peerd.cli.parameters import NonEmptyPath, Text, UserPath, wait_option
 from peerd.cli.questions import yes_option
 from peerd.cli.rotate import ADD, REMOVE, SIGN, Rotation
 from peerd.cli.terminal import say
@@ -76,34 +74,30 @@ _DAYS = click.IntRange(1, 365_000)
 _days = functools.partial(click.option, "--days", type=_DAYS, metavar="DAYS", help="The validity.")
 
 
+class _Commands(click.Group):
+    """Ends a command with one line if a CA's files are wrong, or cannot be read or written."""
+
+    def invoke(self, ctx: click.Context) -> object:
+        try:
+            return super().invoke(ctx)
+        except (BundleError, AlreadyThereError) as error:
+            raise click.ClickException(printable(str(error))) from error
+        except OSError as error:
+            raise click.ClickException(printable(f"{error.filename}: {error.strerror}")) from error
+
+
 @click.group(
+    cls=_Commands,
     epilog="""\b
 Two clusters under one root:
   peerd certs root --dir certs
   peerd certs cluster east west --root certs --dir certs
   peerd certs verify certs/east certs/west
   peerd serve --ca-dir certs/east ...
-"""
+""",
 )
 def certs() -> None:
     """Create, show, check and rotate the CAs of clusters. Only `rotate` may need access to them."""
-
-
-P = ParamSpec("P")
-
-
-def _short_errors(command: Callable[P, None]) -> Callable[P, None]:
-
-    @functools.wraps(command)
-    def run(*args: P.args, **kwargs: P.kwargs) -> None:
-        try:
-            command(*args, **kwargs)
-        except (BundleError, AlreadyThereError) as error:
-            raise click.ClickException(printable(str(error))) from error
-        except OSError as error:
-            raise click.ClickException(printable(f"{error.filename}: {error.strerror}")) from error
-
-    return run
 
 
 _rsa = click.option("--rsa", "use_rsa", is_flag=True, help="Use a key of type RSA 2048, not EC P-256.")
@@ -116,7 +110,6 @@ _rsa = click.option("--rsa", "use_rsa", is_flag=True, help="Use a key of type RS
 )
 @_days(default=ca_create.ROOT_DAYS)
 @_rsa
-@_short_errors
 def root(*, directory: Path, organization: str, days: int, use_rsa: bool) -> None:
     """Create a root: root-cert.pem and root-key.pem. No cluster needs the key; keep it offline."""
     pair = ca_create.make_root(organization, time.time(), days=days, use_rsa=use_rsa)
@@ -137,7 +130,6 @@ def _cluster_ids(ctx: click.Context, param: click.Parameter, words: tuple[str, .
 )
 @_days(default=ca_create.CLUSTER_DAYS)
 @_rsa
-@_short_errors
 def cluster(
     *, names: tuple[str, ...], root_directory: Path, directory: Path, days: int, use_rsa: bool
 ) -> None:
@@ -155,7 +147,6 @@ def cluster(
 
 @certs.command(epilog="Example: peerd certs show certs/east certs/root-cert.pem")
 @click.argument("paths", nargs=-1, required=True, type=UserPath(path_type=Path, exists=True))
-@_short_errors
 def show(paths: tuple[Path, ...]) -> None:
     """Print each certificate's names, validity and key type, and the key hash that a Gateway can pin."""
     now = time.time()
@@ -178,7 +169,6 @@ def show(paths: tuple[Path, ...]) -> None:
     default="cluster.local",
     help="Check that each CA may certify the identities of this trust domain.",
 )
-@_short_errors
 def verify(directories: tuple[Path, ...], trust_domain: str) -> None:
     """Check that each cluster's CA files belong together, and that clusters trust each other's roots."""
     now = time.time()
@@ -236,10 +226,9 @@ A new root, step by step, with a day between the steps (docs/platform/certificat
 )
 @click.option("--force", is_flag=True, help="If the step cuts something off, only warn.")
 @yes_option
-@click.option("--wait", "patience", default="5m", type=Duration(), help="How long to wait for istiod.")
+@wait_option(default="5m", help="How long to wait for istiod.")
 @_days(default=ca_create.CLUSTER_DAYS)
 @_rsa
-@_short_errors
 @with_session
 async def rotate(
     session: Session,
@@ -288,7 +277,6 @@ async def rotate(
     required=True,
     help="The directory for token-key.pem and jwks.json.",
 )
-@_short_errors
 def token_issuer(*, directory: Path) -> None:
     """Create a key that signs tokens, for tests without Kubernetes.
 
@@ -312,7 +300,6 @@ def token_issuer(*, directory: Path) -> None:
 @click.option(
     "--ttl", type=click.IntRange(60, 2**32), default=local_tokens.TTL, metavar="SECONDS", help="The validity."
 )
-@_short_errors
 def token(*, account: str, issuer: Path, pod: str, pod_uid: str, ttl: int) -> None:
     """Print a service account token (AUTH_TOKEN) for a ztunnel that runs without Kubernetes."""
     namespace, _, name = account.partition("/")

@@ -12,7 +12,7 @@ import click
 from msgspec.structs import replace
 
 from peerd.cli.contexts import Names, Session, contexts_option, with_session
-from peerd.cli.parameters import Duration, InputFile, Text, UserPath, choice
+from peerd.cli.parameters import InputFile, Text, UserPath, choice, wait_option
 from peerd.cli.terminal import fail, say, say_json
 from peerd.model import forms
 from peerd.model.diagnostic import Level
@@ -40,19 +40,13 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
 @with_session
 @contexts_option
 @click.option("-p", "--precheck", is_flag=True, help="Check whether the clusters can be joined or linked.")
-@click.option(
-    "--image", default="", type=Text(forms.IMAGE, optional=True), help="Try `peerd join` with this image."
-)
+@click.option("--image", default="", type=Text(forms.IMAGE), help="Try `peerd join` with this image.")
 @click.option("--values", type=InputFile("rb"), help="Try `peerd join` with this file of Helm values.")
 @click.option(
     "-v", "--verbose", is_flag=True, help="Show each cluster in full, also the results that are OK."
 )
-@click.option(
-    "--wait",
-    "patience",
-    default="0",
-    type=Duration(),
-    help="Repeat the checks until there are no errors. Give up after this duration, such as 2m.",
+@wait_option(
+    default="0", help="Repeat the checks until there are no errors. Give up after this duration, such as 2m."
 )
 @click.option(
     "--failure-threshold",

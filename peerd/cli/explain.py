@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 import click
 
 from peerd.cli.contexts import Names, Session, with_session
-from peerd.cli.parameters import Text, choice
+from peerd.cli.parameters import choice, namespace_option
 from peerd.cli.terminal import fail, say, say_json
 from peerd.explain import report
 from peerd.explain.facts import Call
@@ -45,13 +45,7 @@ _SCHEME_PORTS = {"http": 80, "https": 443}
     metavar="[NAMESPACE/]POD",
     help="The Pod that calls, or its workload, such as deploy/web.",
 )
-@click.option(
-    "-n",
-    "--namespace",
-    type=Text(forms.NAMESPACE),
-    show_default="that of the context",
-    help="The Pod's namespace.",
-)
+@namespace_option(show_default="that of the context", help="The Pod's namespace.")
 @click.option("-X", "--method", default="", help="The method of an HTTP request, for the rules of waypoints.")
 @click.option("--path", default="", help="Its path. NAME may also be a URL with a path.")
 @click.option(

@@ -5,12 +5,11 @@ from pathlib import Path
 import click
 
 from peerd.cli.contexts import Session, contexts_option, with_session
-from peerd.cli.manifests import directory_option, show_file, wait_option
-from peerd.cli.parameters import Text, choice
+from peerd.cli.manifests import directory_option, show_file
+from peerd.cli.parameters import choice, namespace_option, wait_option
 from peerd.cli.questions import ask_first, yes_option
 from peerd.cli.terminal import fail, say
 from peerd.kube.resources import SERVICE
-from peerd.model import forms
 from peerd.model.balancers import is_internet_facing
 from peerd.operate import expose as work
 from peerd.operate import manifests
@@ -23,11 +22,8 @@ from peerd.operate.plan.files import for_kubectl
 @click.command(epilog="Example: peerd multicluster expose --context east")
 @with_session
 @contexts_option
-@click.option(
-    "-n",
-    "--namespace",
+@namespace_option(
     default="",
-    type=Text(forms.NAMESPACE, optional=True),
     show_default="the namespace of the existing gateway; else istio-eastwest, if peerd runs gateways there;"
     " else peerd's namespace",
     help="The namespace of the gateway. A missing namespace is created, and so is peerd's Role in it. A"
@@ -47,7 +43,7 @@ from peerd.operate.plan.files import for_kubectl
 )
 @click.option("--generate", is_flag=True, help="Print manifests, and write nothing into the cluster.")
 @directory_option
-@wait_option("for the gateway's address")
+@wait_option(default="2m", help="How long to wait for the gateway's address; 0: not at all.")
 @yes_option
 async def expose(
     session: Session,

@@ -86,7 +86,7 @@ _EXAMPLE = """
 @click.option(
     "--account",
     default="",
-    type=Text(forms.OBJECT, optional=True),
+    type=Text(forms.OBJECT),
     show_default="the name of the Gateway",
     help="The gateway's service account.",
 )
@@ -109,7 +109,7 @@ _EXAMPLE = """
     "--ca-server-name",
     default="",
     metavar="NAME",
-    type=Text(forms.WORD, optional=True),
+    type=Text(forms.WORD),
     show_default="the host of --ca",
     help="The name in the CA's certificate.",
 )
@@ -147,21 +147,21 @@ _EXAMPLE = """
     "--bind",
     default="",
     metavar="ADDRESS",
-    type=IpAddresses(optional=True),
+    type=IpAddresses(),
     show_default="all addresses of the families in --ip",
     help="The address for the gateway's ports.",
 )
 @click.option(
     "--health",
     default="",
-    type=Address(optional=True),
+    type=Address(),
     show_default=f"port {HEALTH_PORT}",
     help="The address for health checks.",
 )
 @click.option(
     "--stats",
     default="",
-    type=Address(optional=True),
+    type=Address(),
     show_default=f"port {STATS_PORT}",
     help="The address for Envoy's metrics.",
 )

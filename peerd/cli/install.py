@@ -11,7 +11,7 @@ from typing import IO, NoReturn
 import click
 
 from peerd.cli.contexts import Session, context_option, kubeconfig_option
-from peerd.cli.parameters import Duration, InputFile, choice
+from peerd.cli.parameters import InputFile, choice, wait_option
 from peerd.cli.plans import JSON, Dialogue, DryRun, dry_run_option, exit_code_option
 from peerd.cli.questions import ask_first
 from peerd.cli.terminal import fail, say
@@ -50,12 +50,8 @@ Examples:
     show_default="the mode in the install file, or standalone",
     help="Whether peerd runs alone or with an istiod. In mode addon, istiod is installed too.",
 )
-@click.option(
-    "--wait",
-    "patience",
-    default="5m",
-    type=Duration(),
-    help="How long to wait for the control plane, and then for the rest; 0: not at all.",
+@wait_option(
+    default="5m", help="How long to wait for the control plane, and then for the rest; 0: not at all."
 )
 @click.option("--force", is_flag=True, help="Give a running cluster another network or trust domain.")
 @dry_run_option

@@ -11,7 +11,7 @@ from peerd import __version__
 from peerd.cli.contexts import Names, Session, contexts_option, with_session
 from peerd.cli.link import approve_root_option, peer_option, read_cards, replace_option
 from peerd.cli.manifests import directory_option, show_file
-from peerd.cli.parameters import Duration, InputFile, Text, choice
+from peerd.cli.parameters import InputFile, Text, choice, wait_option
 from peerd.cli.plans import JSON, Dialogue, DryRun, dry_run_option, exit_code_option
 from peerd.cli.questions import yes_option
 from peerd.cli.terminal import fail, say
@@ -67,7 +67,7 @@ _COMMON = (
         help="After a change of roots, let the proxies renew their certificates instead of restarting them."
         " By default that takes 13 hours.",
     ),
-    click.option("--wait", "patience", default="5m", type=Duration(), help="How long to wait for each step."),
+    wait_option(default="5m", help="How long to wait for each step."),
 )
 
 
@@ -83,12 +83,13 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
 @click.option(
     "--image",
     default="",
-    type=Text(forms.IMAGE, optional=True),
+    type=Text(forms.IMAGE),
     show_default="the installed one",
     help="peerd's image.",
 )
 @click.option(
     "--set-istiod-flags/--no-set-istiod-flags",
+    "set_flags",
     default=None,
     help="Whether the plan sets the flags that peerd needs in istiod's Deployment, as it does by default."
     " Otherwise they are only printed.",
@@ -112,6 +113,7 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
 )
 @click.option(
     "--keep-remote-secrets",
+    "keep_secrets",
     default=(),
     type=Names(),
     help="The contexts that keep their remote secrets for now.",
@@ -185,7 +187,7 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
 @click.option(
     "--charts",
     default="",
-    type=Text(CHARTS, optional=True),
+    type=Text(CHARTS),
     show_default="those in the package",
     help="With --generate: where peerd's charts are, such as oci://registry.example.com/charts.",
 )
@@ -206,29 +208,18 @@ async def join(
     exit_code: bool,
     yes: bool,
     no_restart: bool,
-    patience: float,
-    image: str,
-    set_istiod_flags: bool | None,
     names: tuple[str, ...],
     values: IO[bytes] | None,
     roots: tuple[str, ...],
-    keep_remote_secrets: tuple[str, ...],
-    force: bool,
-    internal: bool | None,
-    local_hop: bool | None,
-    global_names: str | None,
     node_ports: tuple[str, ...],
     no_node_ports: tuple[str, ...],
-    link_joined: bool | None,
-    downgrade: bool,
-    widen_access: bool,
     peers: tuple[IO[bytes], ...],
-    replace: tuple[str, ...],
     generate: bool,
     output: str | None,
     charts: str,
     destinations: tuple[str, ...],
     directory: Path | None,
+    **as_given: Any,  # click has converted them to the types of their fields in Options
 ) -> None:
     """Add peerd to clusters that run Istio ambient, and link them with each other.
 
@@ -251,31 +242,20 @@ async def join(
     options = Options(
         say=say,
         kubeconfig=session.kubeconfig,
-        patience=patience,
         restart=not no_restart,
-        force=force,
-        image=image,
         values=read_values(values) if values else None,
         names=_by_context("--name", names),
-        set_flags=set_istiod_flags,
-        internal=internal,
-        local_hop=local_hop,
-        global_names=global_names or "",
         node_ports={name: name in node_ports for name in node_ports + no_node_ports},
-        keep_secrets=keep_remote_secrets,
         approved=frozenset(map(sha256, roots)),
-        replace=replace,
-        link_joined=link_joined,
-        downgrade=downgrade,
-        widen_access=widen_access,
         asks=not (yes or generate),
+        **as_given,
     )
     clusters = await session.open(contexts)
     _check_destinations(wanted, clusters)
     _check_contexts("--name", options.names, clusters)
     _check_contexts("--node-ports", node_ports, clusters)
     _check_contexts("--no-node-ports", no_node_ports, clusters)
-    _check_contexts("--keep-remote-secrets", keep_remote_secrets, clusters)
+    _check_contexts("--keep-remote-secrets", options.keep_secrets, clusters)
     _check_contexts(f"--values: {CONTEXTS}", (options.values or {}).get(CONTEXTS, ()), clusters)
     sites = [await read_site(cluster, options) for cluster in clusters]
     dialogue = Dialogue(session, [each.context for each in clusters], error=generate or output == JSON)

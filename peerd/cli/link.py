@@ -9,8 +9,8 @@ from typing import IO
 import click
 
 from peerd.cli.contexts import Names, Session, choose_pairs, contexts_option, with_session
-from peerd.cli.manifests import directory_option, show_file, wait_option
-from peerd.cli.parameters import InputFile, Text, choice
+from peerd.cli.manifests import directory_option, show_file
+from peerd.cli.parameters import InputFile, Text, choice, namespace_option, wait_option
 from peerd.cli.terminal import fail, say
 from peerd.limits import CARD_BYTES
 from peerd.model import forms
@@ -64,11 +64,8 @@ approve_root_option = partial(
 @click.option("--to", "target", metavar="CONTEXT", help="The cluster that the --from cluster may call.")
 @peer_option
 @replace_option
-@click.option(
-    "-n",
-    "--namespace",
+@namespace_option(
     default="",
-    type=Text(forms.NAMESPACE, optional=True),
     show_default="the namespace of the existing link; else the namespace of the peer's gateway, if this"
     " cluster allows links there",
     help="The namespace of the links. A link in another namespace moves there, once the new one works.",
@@ -104,7 +101,7 @@ approve_root_option = partial(
     " cluster as Helm values for the `peering` chart.",
 )
 @directory_option
-@wait_option("until the clusters are connected")
+@wait_option(default="2m", help="How long to wait until the clusters are connected; 0: not at all.")
 async def link(
     session: Session,
     *,

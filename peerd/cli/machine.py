@@ -61,7 +61,7 @@ folder_option = click.option(
 control_plane_option = click.option(
     "--control-plane",
     default="",
-    type=Address(target=True, optional=True),
+    type=Address(target=True),
     show_default="the load balancer in front of that port",
     help="The address that the machine uses to reach the port for ztunnels: istiod's in mode addon,"
     " and otherwise peerd's.",
@@ -79,7 +79,7 @@ def machine() -> None:
 @click.option(
     "--network",
     default="",
-    type=Text(forms.NETWORK, optional=True),
+    type=Text(forms.NETWORK),
     show_default="the cluster's network",
     help="The machine's network. Set this if the machine cannot reach the addresses of Pods."
     " Mode addon refuses it.",
@@ -88,7 +88,7 @@ def machine() -> None:
     "--service-account",
     "account",
     default="",
-    type=Text(forms.OBJECT, optional=True),
+    type=Text(forms.OBJECT),
     show_default="NAME",
     help="The service account that gives the machine its identity. It is created if it does not exist.",
 )

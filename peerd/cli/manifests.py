@@ -1,12 +1,10 @@
 """Print what a command has generated, or write it into files."""
 
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import click
 
-from peerd.cli.parameters import Duration, UserPath
+from peerd.cli.parameters import UserPath
 from peerd.cli.terminal import say
 from peerd.operate.plan.files import File
 
@@ -18,12 +16,6 @@ directory_option = click.option(
     type=UserPath(path_type=Path, file_okay=False),
     help="Write one file for each cluster into this directory instead of printing.",
 )
-
-
-def wait_option(what: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """Return the option `--wait`. Its help text is "How long to wait", followed by *what*."""
-    text = f"How long to wait {what}; 0: not at all."
-    return click.option("--wait", "patience", default="2m", type=Duration(), help=text)
 
 
 def show_file(file: File, directory: Path | None = None) -> None:

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Callable
 from contextlib import nullcontext
+from functools import partial
 from io import BytesIO
 from ipaddress import ip_address
 from typing import Any
@@ -26,64 +27,63 @@ class ListText(CommaList, click.types.StringParamType):
     """A list that the command splits itself."""
 
 
-class Text(click.ParamType[str]):
-    """Text that must match a format from peerd/model/forms.py. With *optional*, an empty text is allowed."""
-
-    name = "text"
-
-    def __init__(self, form: forms.Form, *, optional: bool = False) -> None:
-        self._form = form
-        self._optional = optional
+class _CheckedText(click.ParamType[str]):
+    """Text that a subclass checks. It may be empty only if that is the option's default."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:  # noqa: ARG002
         text = str(value)
-        if not text and self._optional:
-            return text
+        return text if param and text == param.default == "" else self.checked(_name_of(param), text)
+
+    def checked(self, option: str, text: str) -> str:
+        raise NotImplementedError
+
+
+class Text(_CheckedText):
+    """Text that must match a format from peerd/model/forms.py."""
+
+    name = "text"
+
+    def __init__(self, form: forms.Form) -> None:
+        self._form = form
+
+    def checked(self, option: str, text: str) -> str:
         try:
-            return forms.read(self._form, _name_of(param), text)
+            return forms.read(self._form, option, text)
         except forms.ConfigError as error:
             fail(str(error))
 
 
-class Address(click.ParamType[str]):
+class Address(_CheckedText):
     """A `host:port` to listen on. If *target* is true, it is an address to connect to instead."""
 
     name = "host:port"
 
-    def __init__(self, *, target: bool = False, optional: bool = False) -> None:
+    def __init__(self, *, target: bool = False) -> None:
         self._check: Callable[[str], object] = check_target if target else split_address
-        self._optional = optional
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:  # noqa: ARG002
-        text = str(value)
-        if text or not self._optional:
-            try:
-                self._check(text)
-            except ValueError as error:
-                fail(f"{_name_of(param)} {text}: is not an address ({error}); write HOST:PORT")
+    def checked(self, option: str, text: str) -> str:
+        try:
+            self._check(text)
+        except ValueError as error:
+            fail(f"{option} {text}: is not an address ({error}); write HOST:PORT")
         return text
 
 
-class IpAddresses(CommaList, click.ParamType[str]):
+class IpAddresses(CommaList, _CheckedText):
     """One IP address, or a comma-separated list of up to *most* addresses."""
 
     name = "ip"
 
-    def __init__(self, most: int = 1, *, optional: bool = False) -> None:
+    def __init__(self, most: int = 1) -> None:
         self._most = most
-        self._optional = optional
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:  # noqa: ARG002
-        text = str(value)
-        if text or not self._optional:
-            try:
-                count = len([ip_address(address) for address in text.split(",")])
-            except ValueError:
-                count = 0
-            if count > self._most:
-                fail(f"{_name_of(param)} {text}: has {count} addresses; write at most {self._most}")
-            if not count:
-                fail(f"{_name_of(param)} {text}: is not an IP address; write it as 10.0.0.1 or fd00::1")
+    def checked(self, option: str, text: str) -> str:
+        try:
+            count = len([ip_address(address) for address in text.split(",")])
+        except ValueError:
+            fail(f"{option} {text}: is not an IP address; write it as 10.0.0.1 or fd00::1")
+        if count > self._most:
+            fail(f"{option} {text}: has {count} addresses; write at most {self._most}")
         return text
 
 
@@ -157,6 +157,10 @@ class NonEmptyPath(UserPath):
         if not str(value):
             fail(f"{_name_of(param)}: is empty; name a path (is a shell variable unset?)")
         return super().convert(value, param, ctx)
+
+
+wait_option = partial(click.option, "--wait", "patience", type=Duration())
+namespace_option = partial(click.option, "-n", "--namespace", type=Text(forms.NAMESPACE))
 
 
 def _name_of(param: click.Parameter | None) -> str:

@@ -6,9 +6,8 @@ from collections.abc import Sequence
 import click
 
 from peerd.cli.contexts import Session, contexts_option, with_session
-from peerd.cli.parameters import Text, choice
+from peerd.cli.parameters import choice, namespace_option
 from peerd.cli.terminal import say, say_json, say_table
-from peerd.model import forms
 from peerd.operate import shared_services
 from peerd.operate.check import report
 from peerd.operate.check.catalogue import IDS
@@ -37,11 +36,8 @@ Exit code: 0 no errors; 1 errors; 2 wrong usage; 3 the state of a cluster is not
     is_flag=True,
     help="List the shared Services instead: who may import each, who serves it, and whether it is well.",
 )
-@click.option(
-    "-n",
-    "--namespace",
+@namespace_option(
     default="",
-    type=Text(forms.NAMESPACE, optional=True),
     help="List the shared Services of this namespace. That needs only the right to list its Services.",
 )
 @click.option(

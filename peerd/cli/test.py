@@ -9,9 +9,8 @@ import click
 
 from peerd.cli.contexts import Names, Session, with_session
 from peerd.cli.main import INTERRUPTED
-from peerd.cli.parameters import Duration, Text, choice
+from peerd.cli.parameters import choice, namespace_option, wait_option
 from peerd.cli.terminal import fail, say, say_json, say_table
-from peerd.model import forms
 from peerd.model.keys import TEST_RUN
 from peerd.operate.connectivity import report
 from peerd.operate.connectivity.objects import NAMESPACE_LABELS
@@ -40,10 +39,7 @@ _INTERRUPTED = 130
     type=Names(),
     help="The contexts of two or more clusters, separated by commas.",
 )
-@click.option(
-    "-n",
-    "--namespace",
-    type=Text(forms.NAMESPACE),
+@namespace_option(
     show_default="peerd-test- and six random characters",
     help="The namespace to create in each cluster. It must not exist.",
 )
@@ -55,12 +51,8 @@ _INTERRUPTED = 130
     type=Names(),
     help="More labels for the namespace, such as those that discoverySelectors require.",
 )
-@click.option(
-    "--wait",
-    "patience",
-    default="1m",
-    type=Duration(),
-    help="How long to wait for the Pods, for the first answers, and for calls to move.",
+@wait_option(
+    default="1m", help="How long to wait for the Pods, for the first answers, and for calls to move."
 )
 @click.option("-o", "--output", default="table", type=choice("table", "json"), help="The format.")
 async def test(

@@ -44,7 +44,7 @@ _EXAMPLE = """
     default="",
     show_default=False,
     metavar="NAME",
-    type=Text(forms.OBJECT, optional=True),
+    type=Text(forms.OBJECT),
     help="The Deployment of peerd. The command first scales it to 0 and waits until its Pods have ended.",
 )
 @click.option(

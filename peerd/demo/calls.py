@@ -36,7 +36,7 @@ class Calls:
 
     def moved_at(self) -> float:
         """Return the monotonic time at which peerd last sent or removed the remote endpoint."""
-        return max(message.at for message in self._ztunnel.messages if self._remote in message.names)
+        return self._ztunnel.changed_at[self._remote]
 
     async def round(self) -> Counter[str]:
         """Make the calls of one second. Count them by the cluster that answered, or as FAILED."""

@@ -1,33 +1,19 @@
-"""A client that subscribes as ztunnel does. It stores the resources and records when each message came."""
+"""A client that subscribes as ztunnel does. It stores the addresses, and when each one changed."""
 
 import asyncio
 import contextlib
 import time
 from collections.abc import Callable
-from typing import NamedTuple
 
 from peerd.demo.show import DemoError
 from peerd.model.address import Service, Workload
-from peerd.model.authorization import Authorization
-from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD, DecodeError
+from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD
 from peerd.transport.base import ClientStream, StreamClosed
 from peerd.transport.grpcaio import GrpcChannel
 from peerd.transport.tasks import cancel_all
 from peerd.xds.core.address import decode_address
-from peerd.xds.core.authorization import decode_policy
 from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import DeltaResponse, Node
-
-
-class Message(NamedTuple):
-    """One response: its time (monotonic), its type, its size, and how many resources it sent and removed."""
-
-    at: float
-    type_url: str
-    size: int
-    resources: int
-    removed: int
-    names: tuple[str, ...]  # of both
 
 
 class Ztunnel:
@@ -64,8 +50,7 @@ class Ztunnel:
         self.ended = ""  # why the stream ended
         self.services: dict[str, Service] = {}
         self.workloads: dict[str, Workload] = {}
-        self.policies: dict[str, Authorization] = {}
-        self.messages: list[Message] = []
+        self.changed_at: dict[str, float] = {}  # when each resource was last sent or removed (monotonic)
 
     async def connect(self, seconds: float) -> None:
         """Open the stream, and wait until the client has accepted a response of each type.
@@ -114,19 +99,7 @@ class Ztunnel:
     async def _read(self, stream: ClientStream) -> None:
         try:
             while (raw := await stream.receive()) is not None:
-                response = self._machine.receive(raw)
-                answer = self._take(response)
-                await stream.send(answer)
-                self.messages.append(
-                    Message(
-                        time.monotonic(),
-                        response.type_url,
-                        len(raw),
-                        len(response.resources),
-                        len(response.removed),
-                        (*(each.name for each in response.resources), *response.removed),
-                    )
-                )
+                await stream.send(self._take(self._machine.receive(raw)))
                 async with self._changed:
                     self._changed.notify_all()
             self.ended = "closed by peerd"
@@ -139,27 +112,20 @@ class Ztunnel:
                     self._changed.notify_all()
 
     def _take(self, response: DeltaResponse) -> bytes:
-        """Store the resources that can be decoded, and name the others in a NACK (wire-contract §1.4)."""
-        refused: dict[str, str] = {}
-        for resource in response.resources:
-            try:
-                if response.type_url == AUTHORIZATION:
-                    self.policies[resource.name] = decode_policy(resource.payload)
-                    continue
+        """Store the addresses of a response, and return its ACK."""
+        if response.type_url == ADDRESS:
+            for resource in response.resources:
                 record = decode_address(resource.payload)
-            except DecodeError as error:
-                refused[resource.name] = str(error)
-                continue
-            if isinstance(record, Workload):
-                self.workloads[record.uid] = record
-            else:
-                self.services[record.resource_name] = record
-        for name in response.removed:
-            if response.type_url == AUTHORIZATION:
-                self.policies.pop(name, None)
-            elif self.workloads.pop(name, None) is None:
-                self.services.pop(name, None)
-        return self._machine.reject(response, refused) if refused else self._machine.accept(response)
+                if isinstance(record, Workload):
+                    self.workloads[record.uid] = record
+                else:
+                    self.services[record.resource_name] = record
+                self.changed_at[resource.name] = time.monotonic()
+            for name in response.removed:
+                if self.workloads.pop(name, None) is None:
+                    self.services.pop(name, None)
+                self.changed_at[name] = time.monotonic()
+        return self._machine.accept(response)
 
     def endpoints(self, service: str) -> list[Workload]:
         """Return a service's workloads, sorted by uid. *service* is its resource name."""
@@ -167,12 +133,4 @@ class Ztunnel:
             workload
             for _, workload in sorted(self.workloads.items())
             if any(ports.service == service for ports in workload.services)
-        ]
-
-    def remote(self, service: str) -> list[Workload]:
-        """Return the remote endpoints of *service*: those that have a network gateway and no address."""
-        return [
-            workload
-            for workload in self.endpoints(service)
-            if not workload.addresses and workload.network_gateway is not None
         ]

@@ -10,7 +10,6 @@ from functools import partial
 import pytest
 from cryptography import x509
 
-from peerd.demo.ztunnel import Ztunnel
 from peerd.identity import ca_create, ca_rotate, pem
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.certificate_messages import decode_certificate_response, encode_certificate_request
@@ -25,6 +24,7 @@ from tests.support.builders import cas
 from tests.support.builders.identities import START, cluster_bundle, material, new_root
 from tests.support.builders.kube_objects import SYSTEM, pod
 from tests.support.builders.mesh_certs import Authority
+from tests.support.fakes.recording_ztunnel import Ztunnel
 from tests.support.oracles.ztunnel_ca_rules import check_answer
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.peering import PeeringCluster

@@ -6,9 +6,9 @@ from functools import partial
 
 import pytest
 
-from peerd.demo.ztunnel import Ztunnel
 from tests.support.builders.kube_objects import GLOBAL, kube_object
 from tests.support.fakes.istiod_stand_in import generated
+from tests.support.fakes.recording_ztunnel import Ztunnel
 from tests.support.oracles import rbac
 from tests.support.rigs.kube_cluster import SYSTEM, Tree
 

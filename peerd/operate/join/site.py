@@ -45,7 +45,7 @@ class Options(Record, frozen=True):
     """Whether the plan may change istiod's flags. None is a yes that the user has not written."""
     internal: bool | None = None
     local_hop: bool | None = None
-    global_names: str = ""
+    global_names: str | None = None
     node_ports: dict[str, bool] = {}
     keep_secrets: tuple[str, ...] = ()
     approved: frozenset[str] = frozenset()

@@ -4,7 +4,7 @@ import os
 import signal
 
 from peerd.demo.cluster import Cluster
-from peerd.demo.ztunnel import Ztunnel
+from tests.support.fakes.recording_ztunnel import Ztunnel
 from tests.support.rigs.forked import Forked
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import PATIENCE

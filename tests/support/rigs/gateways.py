@@ -18,13 +18,13 @@ from functools import cached_property
 from pathlib import Path
 
 from peerd.demo.hbone import Caller, Receiver
-from peerd.demo.ztunnel import Ztunnel as Discovery
 from peerd.gateway.companion import find_envoy
 from peerd.identity import local_tokens
 from peerd.identity.ca_bundle import CaBundle, load_bundle
 from peerd.model.gateway_config import BOOTSTRAP_FILE
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders import identities, manifests
+from tests.support.fakes.recording_ztunnel import Ztunnel as Discovery
 from tests.support.logs import json_lines
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Target, Ztunnel
 from tests.support.rigs.forked import Forked

@@ -22,7 +22,6 @@ from pathlib import Path
 from typing import Any
 
 from peerd.demo.show import DemoError
-from peerd.demo.ztunnel import Ztunnel
 from peerd.identity import ca_create
 from peerd.operate.trees import Tree
 from peerd.transport.tls import TlsMaterial
@@ -41,6 +40,7 @@ from tests.support.builders.kube_objects import (
 from tests.support.fakes.balancer import Balancer
 from tests.support.fakes.gateway_stand_in import gateway_of, pods_of
 from tests.support.fakes.kubelet import Kubelet, peerd_pod
+from tests.support.fakes.recording_ztunnel import Ztunnel
 from tests.support.oracles import rbac
 from tests.support.rigs.forked_cluster import ForkedCluster
 from tests.support.waiting import until

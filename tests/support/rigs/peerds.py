@@ -14,7 +14,6 @@ import msgspec
 
 from peerd.app.parts import Parts
 from peerd.app.peerd import Peerd
-from peerd.demo.ztunnel import Ztunnel
 from peerd.identity import ca_create, local_tokens
 from peerd.model.config import ServeConfig
 from peerd.model.kube.meta import ObjectKey
@@ -22,6 +21,7 @@ from peerd.model.resource import ADDRESS
 from peerd.peering.peers import PeerSnapshot
 from peerd.sources.directory import DirectorySource
 from tests.support.builders import manifests
+from tests.support.fakes.recording_ztunnel import Ztunnel
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import PATIENCE, until
 

@@ -7,12 +7,12 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from peerd.demo.hbone import Caller, Receiver
-from peerd.demo.ztunnel import Ztunnel as Discovery
 from peerd.identity.ca_bundle import load_bundle
 from peerd.model.address import NetworkAddress
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders import identities, kube_objects
 from tests.support.builders.kube_objects import HTTP, kube_object
+from tests.support.fakes.recording_ztunnel import Ztunnel as Discovery
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, Ztunnel
 from tests.support.rigs.installed.cluster import InstalledCluster
 
