@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from peerd.cli.contexts import Names, Session, contexts_option, with_session
 from peerd.cli.parameters import InputFile, Text, UserPath, choice, wait_option
-from peerd.cli.terminal import fail, say, say_json
+from peerd.cli.terminal import fail, say, say_json, writing
 from peerd.model import forms
 from peerd.model.diagnostic import Level
 from peerd.operate.check import bug_report, report
@@ -115,7 +115,8 @@ async def check(
             is_told = True
         await asyncio.sleep(_SECONDS)
     if directory is not None:
-        await bug_report.write(directory, clusters, mesh, result)
+        with writing("--directory", directory):
+            await bug_report.write(directory, clusters, mesh, result)
         say(f"The report is in {directory}; its README.md says what is inside", error=True)
     if output == "json":
         say_json(report.tree(result))

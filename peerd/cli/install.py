@@ -138,7 +138,12 @@ def _preview(wanted: InstallFile, tools: Tools, how: DryRun, *, force: bool) -> 
 def _look(wanted: InstallFile, tools: Tools, *, force: bool) -> Preflight:
     found = Preflight(wanted, tools)
     found.look(force=force)
-    check_install(found, tools)
+    try:
+        check_install(found, tools)
+    except NotDoneError as error:
+        found.problems.append(
+            f"the gateways' Services cannot be listed, so their limits are not known: {error}"
+        )
     check_callers(found, tools)
     return found
 

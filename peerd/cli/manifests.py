@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from peerd.cli.parameters import UserPath
-from peerd.cli.terminal import say
+from peerd.cli.terminal import say, writing
 from peerd.operate.plan.files import File
 
 _PRINTED = "peerd.printed_clusters"
@@ -33,7 +33,8 @@ def show_file(file: File, directory: Path | None = None) -> None:
         click.echo(file.text, nl=False)
         return
     path = directory / file.name
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(file.text)
+    with writing("--dir", directory):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(file.text)
     for line in (*file.before, f"{file.command or 'Wrote'} {path}"):
         say(line)

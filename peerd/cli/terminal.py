@@ -1,7 +1,9 @@
 """Print lines to the terminal. Control characters in names and errors are escaped."""
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
 from typing import NoReturn
 
 import click
@@ -27,3 +29,12 @@ def fail(message: str) -> NoReturn:
     """Print one error line and exit with code 2, which means wrong usage."""
     say(f"peerd: error: {message}", error=True)
     sys.exit(2)
+
+
+@contextmanager
+def writing(option: str, directory: Path) -> Iterator[None]:
+    """Exit with one line if the block cannot write into the *directory* that *option* has named."""
+    try:
+        yield
+    except OSError as error:
+        fail(f"{option} {directory}: cannot be written: {error.strerror}; name another directory")

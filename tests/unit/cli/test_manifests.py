@@ -40,3 +40,9 @@ def test_a_missing_namespace_is_a_command_and_no_manifest(tmp_path):
 def test_one_stream_for_several_clusters_comes_with_a_warning(tmp_path):
     assert "this output is for several clusters" in shown(["east", "west"]).stderr
     assert not shown(["east", "west"], tmp_path).stderr
+
+
+def test_a_directory_that_cannot_be_made_gives_one_line(tmp_path):
+    (tmp_path / "file").touch()
+    result = shown(["east"], tmp_path / "file" / "links")
+    assert (result.exit_code, "links: cannot be written: Not a directory" in result.stderr) == (2, True)

@@ -118,6 +118,10 @@ def test_source_ranges_that_miss_a_second_gateway_stop_the_installation(install)
     assert "Gateway istio-eastwest/istio-eastwest STAYS OPEN" in result.stderr
     assert (result.exit_code, " upgrade " in told) == (1, False)
 
+    result, told = install(fields=fields, FAIL="kubectl get services*")
+    assert "Services cannot be listed, so their limits are not known: Error: it broke" in result.stderr
+    assert (result.exit_code, " upgrade " in told) == (1, False)
+
 
 @pytest.mark.parametrize(
     ("running", "problem"),
