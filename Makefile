@@ -138,7 +138,7 @@ GATE_load := test_load.py test_ports.py::test_a_release_that_adds_a_port_moves_n
 	test_mixed_names.py::test_calls_follow_the_annotation test_mixed_names.py::test_policies_answer_as_before_from_each_cluster
 GATE_policies := test_no_harm.py test_denials.py \
 	test_rollouts.py::test_with_a_window_an_edit_costs_at_most_one_request_in_500 \
-	test_rollouts.py::test_without_a_window_the_cost_ends_with_its_cause \
+	test_rollouts.py::test_without_a_window_only_the_looser_waypoint_is_refused_and_only_until_both_are_equal \
 	test_releases.py::test_one_canary_step_in_west_moves_none_of_easts_requests \
 	test_other_teams.py::test_a_denied_caller_gets_no_answer_through_the_route_of_another_namespace \
 	test_subsets.py::TestBookinfo::test_a_version_that_only_west_runs_gets_its_requests_by_both_names

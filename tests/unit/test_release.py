@@ -42,6 +42,14 @@ def test_the_newest_release_in_the_changelog_is_this_one():
     assert re.findall(r"(?m)^## ([\d.]+)", (ROOT / "CHANGELOG.md").read_text())[0] == __version__
 
 
+def test_each_scenario_of_the_gate_exists():
+    command = ["make", "--dry-run", "gate", "JOIN=a,b,c", "LAST_IMAGE=last"]
+    printed = subprocess.check_output(command, cwd=ROOT, text=True)
+    scenarios = set(re.findall(r"(tests/real/\S+\.py)(?:::(?:Test\w+::)?(\w+))?", printed))
+    assert ("tests/real/joined/test_stress.py", "") in scenarios
+    assert [(path, name) for path, name in scenarios if f"def {name}" not in (ROOT / path).read_text()] == []
+
+
 def test_nothing_tells_people_to_install_peerd_by_name():
     """A package of that name on PyPI is somebody else's."""
     by_name = r"""(pip3?|pipx|uv tool) (install|run)( -[-a-zA-Z]+)* ['"]?peerd([]['"`=<> )]|$)|uvx peerd"""
