@@ -1,4 +1,4 @@
-"""All settings of Python's garbage collector (D61), and what a start can free.
+"""All settings of Python's garbage collector (D61).
 
 A full collection stops peerd for up to a second, so it runs only about once a day. Young objects are
 collected all the time. This gives one rule:
@@ -11,7 +11,6 @@ such a cycle with "(D61)". `tests/integration/test_closed_connections.py` finds 
 import asyncio
 import gc
 from collections.abc import Awaitable, Callable
-from types import FunctionType
 
 _THRESHOLDS = (2_500, 3, 100_000)
 _FIRST_AFTER_SECONDS = 5.0  # after peerd is ready, so that waiting ztunnels are served first
@@ -21,17 +20,6 @@ _YOUNG_CHECK_SECONDS = 1.0
 def suspend() -> None:
     """Stop collecting until `manage` takes over. Almost all that a start makes stays in use."""
     gc.disable()
-
-
-def free_annotations() -> None:
-    """Free the type annotations of peerd's functions, which only mypy reads.
-
-    Python 3.14 keeps them as a second function for each, which takes 4 MiB in all. Those of classes stay,
-    because msgspec reads them.
-    """
-    for each in gc.get_objects():
-        if type(each) is FunctionType and str(each.__module__).startswith("peerd."):
-            del each.__annotations__
 
 
 async def manage(ready: Callable[[], Awaitable[object]]) -> None:

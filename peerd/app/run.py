@@ -40,7 +40,6 @@ def run(config: ServeConfig) -> int:
     _allow_all_files()
     sys.setswitchinterval(_SWITCH_SECONDS)
     collector.suspend()
-    collector.free_annotations()
     return uvloop.run(_serve(config))
 
 

@@ -1,7 +1,5 @@
 """The `peerd` command."""
 
-import sys
-
 import click
 from click.shell_completion import get_completion_class
 
@@ -37,15 +35,7 @@ class _Commands(LazyGroup):
     """Escapes control characters in click's errors, which quote the user's arguments, and answers Ctrl-C."""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        name = _ALIASES.get(cmd_name, cmd_name)
-        if name == "demo" or "rich" in sys.modules:
-            return super().get_command(ctx, name)
-        # Only the demo uses rich. structlog would load its 3 MiB for tracebacks that we never print.
-        sys.modules["rich"] = None  # type: ignore[assignment] # Python's way to make an import fail
-        try:
-            return super().get_command(ctx, name)
-        finally:
-            del sys.modules["rich"]
+        return super().get_command(ctx, _ALIASES.get(cmd_name, cmd_name))
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]

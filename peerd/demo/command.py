@@ -10,7 +10,6 @@ import time
 from pathlib import Path
 
 import click
-from rich.console import Console
 
 from peerd.cli.parameters import Seconds
 from peerd.cli.terminal import fail
@@ -60,7 +59,7 @@ def demo(*, keep: bool, manifests: Path | None, serve_command: str, patience: fl
         command = shlex.split(serve_command) or [sys.executable, "-m", "peerd.cli.main", "serve"]
     except ValueError as error:
         raise click.BadParameter(f"{error}; check its quotes", param_hint="--serve-command") from None
-    show = Show(Console(highlight=False))
+    show = Show()
     try:
         root = Path(tempfile.mkdtemp(prefix="peerd-demo-"))
     except OSError as error:

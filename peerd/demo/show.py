@@ -1,70 +1,62 @@
 """The output of the demo: one block for each step, with its calls and the time it took."""
 
 from collections import Counter
+from shutil import get_terminal_size
 
-from rich.console import Console
-from rich.markup import escape
-from rich.padding import Padding
-from rich.panel import Panel
-from rich.text import Text
+from click import echo, secho, style, wrap_text
 
 FAILED = "failed"
-_INDENT = (0, 0, 0, 4)
-_MARKS = (("east", "E", "cyan"), ("west", "W", "magenta"), (FAILED, "x", "bold red"))
+_MARKS = (("east", "E", "cyan"), ("west", "W", "magenta"), (FAILED, "x", "red"))
 
 
 class Show:
     """Prints the demo's output: styled text on a terminal, and plain lines otherwise."""
 
-    def __init__(self, console: Console) -> None:
-        self._console = console
+    def __init__(self) -> None:
         self._number = 0
 
     def title(self, text: str, subtitle: str) -> None:
-        self._console.print(
-            Panel(Text(subtitle), title=f"[bold]{text}[/bold]", border_style="cyan", expand=False)
-        )
+        secho(text, fg="cyan", bold=True)
+        echo(subtitle)
 
     def step(self, title: str) -> None:
         self._number += 1
-        self._console.print()
-        self._console.print(f"[bold cyan]{self._number}[/bold cyan]  [bold]{title}[/bold]")
+        echo(f"\n{style(self._number, 'cyan', bold=True)}  {style(title, bold=True)}")
 
     def done(self, text: str, seconds: float | None = None) -> None:
         """Print a result that was checked."""
-        took = "" if seconds is None else f"  [dim]{_duration(seconds)}[/dim]"
-        self._console.print(Padding(f"[green]✓[/green] {text}{took}", _INDENT, expand=False))
+        took = "" if seconds is None else f"  {style(_duration(seconds), dim=True)}"
+        echo(_indented(f"{style('✓', 'green')} {text}") + took)
 
     def note(self, text: str) -> None:
-        self._console.print(Padding(f"[dim]{escape(text)}[/dim]", _INDENT, expand=False))
+        secho(_indented(text), dim=True)
 
     def calls(self, seconds: float, counts: Counter[str]) -> None:
         """Print one round of calls: a mark for each, and how many each cluster answered."""
-        line = Text.assemble((f"{seconds:7.0f} s   ", "dim"))
-        for name, mark, style in _MARKS:
-            line.append(mark * counts[name], style)
-        for name, _, style in _MARKS:
-            line.append(f"   {name} {counts[name]:2}", style if counts[name] else "dim")
-        self._console.print(line)
+        marks = (style(mark * counts[name], colour) for name, mark, colour in _MARKS)
+        sums = (
+            style(f"   {name} {counts[name]:2}", colour if counts[name] else None, dim=not counts[name])
+            for name, _, colour in _MARKS
+        )
+        echo("".join((style(f"{seconds:7.0f} s   ", dim=True), *marks, *sums)))
 
     def heading(self, text: str) -> None:
-        self._console.print()
-        self._console.print(Text(text, "bold"))
+        secho(f"\n{text}", bold=True)
 
     def command(self, text: str) -> None:
         """Print a command to copy. It is never wrapped."""
-        self._console.print(Text(f"      {text}"), soft_wrap=True)
+        echo(f"      {text}")
 
     def failed(self, reason: str) -> None:
-        self._console.print()
-        self._console.print("[bold red]✗ the demo failed[/bold red]")
-        self._console.print(Text(f"    {reason}"), soft_wrap=True)
+        secho("\n✗ the demo failed", fg="red", bold=True)
+        echo(f"    {reason}")
 
     def ended(self, seconds: float) -> None:
-        self._console.print()
-        self._console.print(
-            f"[bold green]✓ every step happened[/bold green]  [dim]{_duration(seconds)}[/dim]"
-        )
+        echo(f"\n{style('✓ every step happened', 'green', bold=True)}  {style(_duration(seconds), dim=True)}")
+
+
+def _indented(text: str) -> str:
+    return wrap_text(text, get_terminal_size().columns, "    ", "    ")
 
 
 def _duration(seconds: float) -> str:

@@ -2,7 +2,6 @@
 
 import asyncio
 import gc
-import subprocess
 import sys
 from itertools import accumulate
 from operator import gt, mul
@@ -32,26 +31,6 @@ def test_existing_objects_are_frozen_and_the_collector_runs_less_often():
     # Multiplying the thresholds gives the number of new objects between two collections of a generation.
     now, then = (accumulate(thresholds, mul) for thresholds in (gc.get_threshold(), before))
     assert all(map(gt, now, then))
-
-
-FREE_ANNOTATIONS = """
-import sys, peerd.cli.serve
-from peerd.app import collector
-from peerd.model.address import ServicePorts
-
-def of_a_plug_in(number: int): ...
-
-before = sys.getallocatedblocks()
-collector.free_annotations()
-print(before - sys.getallocatedblocks())
-assert not collector.manage.__annotations__
-assert of_a_plug_in.__annotations__ and ServicePorts.__annotations__
-"""
-
-
-def test_only_the_annotations_of_our_own_functions_are_freed():
-    freed = int(subprocess.check_output([sys.executable, "-c", FREE_ANNOTATIONS]))
-    assert freed > (20_000 if sys.version_info >= (3, 14) else 1_000)
 
 
 async def test_young_objects_that_replace_old_ones_are_collected_once_peerd_is_ready(monkeypatch):

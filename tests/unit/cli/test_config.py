@@ -166,16 +166,6 @@ def test_help_imports_no_server():
     assert re.search(r"serve +Run the control plane of one cluster\.", "\n".join(output))
 
 
-@pytest.mark.parametrize("command", ["serve", "gateway", "status", "demo"])
-def test_only_the_demo_loads_rich(command):
-    code = (
-        f"import sys; from peerd.cli.main import main; main([{command!r}, '--help'], standalone_mode=False);"
-        "print('rich' in sys.modules)"
-    )
-    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert result.stdout.splitlines()[-1] == str(command == "demo")
-
-
 def test_the_variable_of_the_removed_setting_steering_is_not_ignored():
     with pytest.raises(ConfigError, match="rename it to PEERD_PROBE_FAILOVER"):
         resolve({"source": "dir:.", "state_dir": "state"}, {"PEERD_STEERING": "off"}, None)
