@@ -29,8 +29,7 @@ from peerd.model.authorization import Authorization
 from peerd.model.hop import is_hop
 from peerd.model.identity import SpiffeId
 from peerd.model.steering import copy_of
-from peerd.model.ztunnel_features import release_of
-from peerd.routing.traffic_distribution import closeness
+from peerd.model.ztunnel_features import closeness, release_of
 
 Chosen = dict[Workload, Fraction]
 """Endpoints, each with its share of all calls."""

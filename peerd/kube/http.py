@@ -216,8 +216,10 @@ class HttpTransport:
     make a whole list unreadable, so the levels beyond `document_depth` are left out.
     """
 
-    def __init__(self, credentials: Credentials) -> None:
+    def __init__(self, credentials: Credentials, *, compressed: bool = False) -> None:
+        """Commands ask for *compressed* lists, like kubectl. A plain one has a chunk for each object."""
         self._credentials = credentials
+        self._headers = {**_HEADERS, "Accept-Encoding": "gzip"} if compressed else _HEADERS
 
     async def request(
         self,
@@ -230,7 +232,7 @@ class HttpTransport:
         timeout: float = 30.0,  # noqa: ASYNC109 (as in ApiTransport)
         protobuf: bool = False,
     ) -> Response:
-        headers = _HEADERS_FOR_PROTOBUF if protobuf else _HEADERS
+        headers = _HEADERS_FOR_PROTOBUF if protobuf else self._headers
         if body:
             headers = {**headers, "Content-Type": content_type}
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=_CONNECT_SECONDS)

@@ -6,6 +6,7 @@ from itertools import accumulate
 
 from peerd.limits import DOCUMENT_DEPTH, hit
 
+_LONG = 1 << 16  # bytes; such a text nearly always has too many brackets for their count to help
 _NO_MARKS = bytes(set(range(256)) - set(b'"[]{}'))
 _STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 _NEXT_BRACKET = re.compile(rb'(?:"(?:[^"\\]++|\\.?)*+"?|[^][{}"]++)*+(.?)', re.DOTALL)
@@ -14,7 +15,7 @@ _NEXT_BRACKET = re.compile(rb'(?:"(?:[^"\\]++|\\.?)*+"?|[^][{}"]++)*+(.?)', re.D
 def is_too_deep(raw: bytes) -> bool:
     """Return whether JSON is nested too deeply. Only the brackets outside of strings count."""
     most = DOCUMENT_DEPTH.value
-    if raw.count(b"{") + raw.count(b"[") <= most:
+    if len(raw) < _LONG and raw.count(b"{") + raw.count(b"[") <= most:
         return False
     marks = raw.replace(b"\\\\", b"").replace(b'\\"', b"").translate(None, _NO_MARKS)
     steps = b"".join(marks.replace(b'""', b"").split(b'"')[::2]).translate(_STEPS)

@@ -4,6 +4,9 @@ A ztunnel ignores an unknown field without a word. `peerd/xds/core/older.py` cha
 would be unsafe, and `peerd check` names what each ztunnel lacks.
 """
 
+from collections.abc import Callable, Sequence
+
+from peerd.model.address import Scope
 from peerd.model.record import Record
 from peerd.model.versions import Version, numbers
 
@@ -62,3 +65,17 @@ def lacking(version: str) -> tuple[Feature, ...]:
     if release is None:
         return tuple(feature for feature in GUARDED if feature != PASSTHROUGH)
     return tuple(feature for feature in FEATURES if release < (1, feature.minor))
+
+
+def closeness(
+    scopes: Sequence[Scope], is_same: Callable[[Scope], bool], *, ends_at_network: bool = False
+) -> tuple[bool, ...]:
+    """Return ztunnel's rank of an endpoint: which of the *scopes* it shares with the caller. More is nearer.
+
+    A scope counts only if all earlier ones are shared. Since Istio 1.31, a leading network need not be.
+    """
+    met: list[bool] = []
+    for scope in scopes:
+        earlier = met[1:] if scopes[0] is Scope.NETWORK and not ends_at_network else met
+        met.append(all(earlier) and is_same(scope))
+    return tuple(met)

@@ -1,7 +1,8 @@
 """The HTTP listener: `/ready` and `/metrics` for everybody, `/` and `/debug/…` for authorised callers (D42).
 
-It answers one GET or HEAD request per connection. The size and duration of a request are limited, as is the
-number of connections. `aiohttp.web` has no such limit on connections (D45).
+It answers one GET or HEAD request per connection. Only after a debug page may the caller ask for more, with
+`Connection: keep-alive`, because each connection of a command is a port-forward. The size and duration of a
+request are limited, as is the number of connections. `aiohttp.web` has no such limit on connections (D45).
 """
 
 import asyncio
@@ -26,6 +27,7 @@ from peerd.transport.lobby import LATE, Arrival, Lobby
 log = structlog.get_logger("peerd.http")
 
 _END_OF_HEAD = b"\r\n\r\n"
+_KEEP_ALIVE = "keep-alive"
 _UNREAD_BYTES = 256 * 1024
 
 
@@ -40,6 +42,7 @@ class Answer(NamedTuple):
     media_type: str
     body: bytes
     policy: str = "default-src 'none'; frame-ancestors 'none'"
+    connection: str = "close"
 
 
 Ready = Callable[[], str]
@@ -121,6 +124,9 @@ class HttpServer:
             answer, head = await self._handle_request(raw, host)
             async with asyncio.timeout(limits.HTTP_SECONDS.value):
                 await loop.sock_sendall(connection, _encode(answer, head=head))
+            if answer.connection == _KEEP_ALIVE:
+                self._lobby.admit(connection.dup(), host, if_late="")  # this task's socket ends with it
+                return
             # Closing with unread data would reset the connection, and the caller could lose the answer.
             connection.shutdown(socket.SHUT_WR)
             connection.recv(_UNREAD_BYTES)
@@ -165,7 +171,14 @@ class HttpServer:
             refused = await self._authorise(headers, address)
             if refused:
                 return text(*refused)
-            return await self._view(rest, query) if first else await self._page(dict(parse_qsl(query)))
+            if not first:
+                return await self._page(dict(parse_qsl(query)))
+            answer = await self._view(rest, query)
+            return (
+                answer._replace(connection=_KEEP_ALIVE)
+                if headers.get("connection") == _KEEP_ALIVE
+                else answer
+            )
         if (first, rest) == ("metrics", ""):
             return await self._scrape(address)
         return self._open("/".join(filter(None, (first, rest))))
@@ -240,7 +253,7 @@ def _encode(answer: Answer, *, head: bool) -> bytes:
         f"HTTP/1.1 {answer.status.value} {answer.status.phrase}",
         f"Content-Type: {answer.media_type}",
         f"Content-Length: {len(answer.body)}",
-        "Connection: close",
+        f"Connection: {answer.connection}",
         "Cache-Control: no-store",
         "X-Content-Type-Options: nosniff",
         "X-Frame-Options: DENY",

@@ -20,7 +20,7 @@ class _NamedTransport(HttpTransport):
     """Marks responses and errors with their context, so that no caller can forget which cluster failed."""
 
     def __init__(self, context: str, credentials: Credentials) -> None:
-        super().__init__(credentials)
+        super().__init__(credentials, compressed=True)
         self._context = context
 
     async def request(self, method: str, path: str, **options: Any) -> Response:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Sequence
+from contextlib import nullcontext
 from typing import Any
 
 import msgspec
@@ -119,10 +120,12 @@ def _replica(tree: Tree) -> Replica:
     )
 
 
-async def read_page(cluster: Cluster, replica: Replica, page: str, **query: str) -> Any:
+async def read_page(
+    cluster: Cluster, replica: Replica, page: str, forward: PortForward | None = None, /, **query: str
+) -> Any:
     """Return the JSON of `/debug/<page>` through a port-forward; raises PageError."""
     body = await read_from_pod(
-        cluster, replica.namespace, replica.name, replica.port, f"/debug/{page}", **query
+        cluster, replica.namespace, replica.name, replica.port, f"/debug/{page}", forward, **query
     )
     with errors_of(cluster.context):
         try:
@@ -152,13 +155,22 @@ async def read_remote_clusters(cluster: Cluster, istiod: Tree) -> list[RemoteClu
             raise PageError(f"Pod/{namespace}/{name} /debug/clusterz: {error}") from error
 
 
-async def read_from_pod(
-    cluster: Cluster, namespace: str, pod: str, port: int, path: str, /, **query: str
+async def read_from_pod(  # noqa: PLR0917 (the keywords are the query)
+    cluster: Cluster,
+    namespace: str,
+    pod: str,
+    port: int,
+    path: str,
+    opened: PortForward | None = None,
+    /,
+    **query: str,
 ) -> bytes:
-    """Return the answer to an HTTP GET through a port-forward; raises PageError."""
-    async with PortForward(cluster.credentials, namespace, pod, port) as forward:
+    """Return the answer to an HTTP GET through the *opened* port-forward, or a new one; raises PageError."""
+    async with (
+        nullcontext(opened) if opened else PortForward(cluster.credentials, namespace, pod, port) as forward
+    ):
         try:
-            return await forward.request("GET", path, params=query)
+            return await forward.request("GET", path, params=query, headers={"Connection": "keep-alive"})
         except RequestError as error:
             with errors_of(cluster.context):
                 raise PageError(f"Pod/{namespace}/{pod} {path}: {error}") from error

@@ -94,7 +94,7 @@ class PortForward:
     async def request(self, method: str, path: str, seconds: float = 30.0, **options: Any) -> bytes:
         """Return the body of an HTTP answer with status 200. Raises RequestError."""
         url, limit, body = f"http://127.0.0.1:{self.port}{path}", API_ANSWER_BYTES, bytearray()
-        timeout = aiohttp.ClientTimeout(sock_read=seconds)
+        timeout, self.error = aiohttp.ClientTimeout(sock_read=seconds), ""
         try:
             async with self._session.request(method, url, timeout=timeout, **options) as response:
                 async for piece in response.content.iter_any():

@@ -21,6 +21,7 @@ from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import LoadBalancing, Locality, Scope
 from peerd.model.federation import count_healthy
 from peerd.model.record import Record
+from peerd.model.ztunnel_features import closeness
 from peerd.routing.shares import Backend
 
 _ELSEWHERE, _SAME_REGION, _SAME_ZONE, _SAME_NETWORK = range(4)
@@ -68,20 +69,6 @@ def locator_of(scopes: tuple[Scope, ...], preference: Preference, *, nearest_onl
         return _located(backend, steps * nearest_only, (is_far, steps))
 
     return locate if scopes or preference.scopes else lambda backend, _to: backend
-
-
-def closeness(
-    scopes: Sequence[Scope], is_same: Callable[[Scope], bool], *, ends_at_network: bool = False
-) -> tuple[bool, ...]:
-    """Return ztunnel's rank of an endpoint: which of the *scopes* it shares with the caller. More is nearer.
-
-    A scope counts only if all earlier ones are shared. Since Istio 1.31, a leading network need not be.
-    """
-    met: list[bool] = []
-    for scope in scopes:
-        earlier = met[1:] if scopes[0] is Scope.NETWORK and not ends_at_network else met
-        met.append(all(earlier) and is_same(scope))
-    return tuple(met)
 
 
 @lru_cache(maxsize=1 << 12)

@@ -105,6 +105,17 @@ class Lobby:
         for arrival in self._waiting.items():
             self.dismiss(arrival, "")
 
+    def admit(self, connection: socket.socket, host: str, port: int = 0, *, if_late: str = LATE) -> None:
+        """Let a connection wait for its next message. *if_late* is the reason to close it after its time."""
+        loop = asyncio.get_running_loop()
+        arrival = Arrival(connection, host, port, loop.time())
+        arrival.timer = loop.call_later(self._seconds, self.dismiss, arrival, if_late)
+        loop.add_reader(connection.fileno(), self._read, arrival)
+        self._waiting.put(arrival, arrival.host)
+        (self._read if self._most_bytes else self._heard)(arrival)
+        if len(self._waiting) > self._places:
+            self._make_room()
+
     def hold(self, arrival: Arrival) -> None:
         """Note that *arrival* has said enough and now waits for us, so silent ones must not push it out."""
         self._waiting.put(arrival, (arrival.host,))
@@ -137,13 +148,7 @@ class Lobby:
                     loop.call_later(_REST_SECONDS, self._listen, listener)
                 return
             connection.setblocking(False)
-            arrival = Arrival(connection, address[0], address[1], loop.time())
-            arrival.timer = loop.call_later(self._seconds, self.dismiss, arrival, LATE)
-            loop.add_reader(connection.fileno(), self._read, arrival)
-            self._waiting.put(arrival, arrival.host)
-            (self._read if self._most_bytes else self._heard)(arrival)
-            if len(self._waiting) > self._places:
-                self._make_room()
+            self.admit(connection, *address[:2])
 
     def _make_room(self) -> None:
         hit(self._limit)

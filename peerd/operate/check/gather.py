@@ -39,6 +39,7 @@ from peerd.operate.control_plane import (
 from peerd.operate.namespaces import GATEWAY_NAMESPACE, component_namespaces
 from peerd.operate.overview import BASICS
 from peerd.operate.pages import PEERS
+from peerd.operate.port_forward import PortForward
 from peerd.operate.trees import Tree, is_ready
 
 T = TypeVar("T")
@@ -188,16 +189,20 @@ async def _replicas(cluster: Cluster, *, probes: bool) -> tuple[tuple[ReplicaFac
             return (), f"no Pod of peerd runs {await searched(cluster)}"
     except (ApiError, ApiUnreachableError) as error:
         return (), _reason(error)
-    facts = await asyncio.gather(*(_replica(cluster, each, probes=probes) for each in replicas))
-    return tuple(facts), ""
+
+    async def ask(replica: Replica) -> ReplicaFacts:
+        async with PortForward(cluster.credentials, replica.namespace, replica.name, replica.port) as forward:
+            return await _replica(cluster, replica, forward, probes=probes)
+
+    return tuple(await asyncio.gather(*map(ask, replicas))), ""
 
 
-async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> ReplicaFacts:
+async def _replica(cluster: Cluster, replica: Replica, forward: PortForward, *, probes: bool) -> ReplicaFacts:
     problems: dict[str, str] = {}
 
     async def read(page: str, **query: str) -> Any:
         try:
-            return await read_page(cluster, replica, page, **query)
+            return await read_page(cluster, replica, page, forward, **query)
         except PageError as error:
             problems[page] = str(error)
             return None

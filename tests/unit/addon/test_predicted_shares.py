@@ -4,7 +4,7 @@ import pytest
 
 from peerd.model.address import Locality, Scope
 from peerd.model.routing import Reason
-from peerd.routing.traffic_distribution import closeness
+from peerd.model.ztunnel_features import closeness
 from tests.support.builders import attached
 from tests.support.builders.drafts import ANY, running_gateway
 from tests.support.builders.kube_objects import GLOBAL, kube_object

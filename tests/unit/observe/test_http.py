@@ -119,6 +119,25 @@ async def test_the_page_needs_the_same_rights_as_debug(served):
         )
 
 
+@pytest.mark.parametrize(
+    ("path", "token", "answers"),
+    [("/debug/peers", "good", 2), ("/debug/peers", "bad", 1), ("/ready", "good", 1)],
+)
+async def test_only_an_authorised_reader_of_debug_pages_can_keep_its_connection(served, path, token, answers):
+    """The next request is authorised by itself."""
+    reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
+    writer.write(
+        f"HEAD {path} HTTP/1.1\r\nConnection: keep-alive\r\nAuthorization: Bearer {token}\r\n\r\n".encode()
+    )
+    heads = [await reader.readuntil(b"\r\n\r\n")]
+    if b"Connection: keep-alive" in heads[0]:
+        writer.write(b"HEAD /debug/peers HTTP/1.1\r\nConnection: keep-alive\r\n\r\n")
+        heads.append(await reader.readuntil(b"\r\n\r\n"))
+        assert heads[1].startswith(b"HTTP/1.1 403")
+    assert (len(heads), await reader.read()) == (answers, b"")
+    writer.close()
+
+
 async def test_head_has_no_body(served):
     assert await ask(served, b"HEAD /metrics HTTP/1.1\r\n\r\n") == (200, "")
 
