@@ -2,6 +2,7 @@
 
 A NetworkPolicy that admits the gateway admits every caller behind it. So it must name the gateway's Pods, or
 admit all namespaces anyway. An AuthorizationPolicy with `ipBlocks` sees only the gateway's address.
+A service is closed too if its waypoint may not call its Pods, because peers' probes end at the waypoint.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -85,7 +86,8 @@ class ClosedPods:
             islice(self._without_consent(ctx, info, self._gateways(ctx)), NETWORK_POLICY_DROPS.value)
         )
         readers = self._address_readers(ctx, info)
-        if not (drops or readers) or names.protections.allows_gaps(ctx, info):
+        is_closed = drops or readers or self._is_cut_off_from_waypoint(ctx, info)
+        if not is_closed or names.protections.allows_gaps(ctx, info):
             return None
         admitted = (each for each in drops if not self._is_dropped(ctx, each.source, each.destination))
         problems = [
@@ -97,6 +99,10 @@ class ClosedPods:
             edit = "name callers by principals or namespaces"
             problems.append(ClosedProblem.RuleMissesPeers(info.where, "spec.selector", *about, edit))
         return tuple(problems)
+
+    def _is_cut_off_from_waypoint(self, ctx: Context, info: ServiceInfo) -> bool:
+        waypoints = self._entered(ctx, info) if info.service.has_waypoint else ()
+        return any(self.ends.drops(ctx, each, pods) for each in waypoints for pods in self._pods(ctx, info))
 
     def _gateways(self, ctx: Context) -> list[End]:
         return [gateway for gateway, _ in self.ends.gateways(ctx)]
@@ -116,9 +122,13 @@ class ClosedPods:
             services = (key for each in waypoints_of(info) for key in waypoint_services(ctx, names, each))
             groups = [group for key in services for group in ends.of_service(ctx, key)]
             return [ends.of_group(ctx, group) for group in groups]
+        return self._pods(ctx, info)
+
+    def _pods(self, ctx: Context, info: ServiceInfo) -> list[End]:
+        """Return the ambient Pods that serve a port of a service."""
         return [
-            ends.of_group(ctx, group)
-            for group in ends.of_service(ctx, info.key)
+            self.ends.of_group(ctx, group)
+            for group in self.ends.of_service(ctx, info.key)
             if group.is_ambient
             for entry in ctx.ask(self._given.endpoints.pod, group.shape).services
             if entry.service == info.key and entry.ports

@@ -111,6 +111,12 @@ def test_peers_on_our_network_come_with_their_own_address(mode):
     assert flat(ingress(NAMED)) == (False, DROPS)
 
 
+def test_a_service_is_closed_while_its_waypoint_may_not_call_its_pods():
+    guarded = [*put_all(*attached.waypoint()), service("reviews", GUARDED)]
+    wall = put("NetworkPolicy", network_policy("reviews", ingress=[{"from": [NAMED]}]))
+    assert outcome(owner(RunMode.ADDON, *guarded, wall)) == (False, DROPS)
+
+
 def test_behind_a_waypoint_only_its_policies_count():
     guarded = [*put_all(*attached.waypoint()), service("reviews", GUARDED)]
     assert outcome(owner(RunMode.ADDON, *guarded, ingress(SYSTEM, app="reviews"))) == (True, set())
