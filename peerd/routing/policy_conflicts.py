@@ -155,7 +155,7 @@ def _closed_names(call_shares: _CallShares) -> Iterator[str]:
 
 def _of_pods(_ctx: Context, _service: str, peers: tuple[tuple[str, Mismatch], ...]) -> dict[str, Diagnostic]:
     first = min(peers)[1]
-    about = some_of(cluster for cluster, _ in peers), first.policies
+    about = some_of(cluster for cluster, _ in peers), first.policies, first.fix
     return keyed([DifferenceProblem.PeerLacksPolicy(first.where, "spec.selector", *about)])
 
 

@@ -16,6 +16,8 @@ from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.network.closed_pods import ClosedPods
+from peerd.derive.network.internet_rules import InternetRules
+from peerd.derive.network.rules import End
 from peerd.derive.policy.conditions import ALLOW, DENY, action_of, conditions_of
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.derive.policy.single_rules import OF_CALLER, single_rules
@@ -57,6 +59,7 @@ class _OwnRules(Record, frozen=True):
     policies: tuple[_Policy, ...]
     network_policies: tuple[str, ...]  # those that keep it local
     by_address: tuple[str, ...]  # the AuthorizationPolicies that admit some ambient callers by `ipBlocks`
+    kept_out: tuple[End, ...]  # the Pods that may reach the internet, but not this service
 
 
 class Mismatch(NamedTuple):
@@ -65,9 +68,14 @@ class Mismatch(NamedTuple):
     where: str = ""  # our service
     policies: str = ""
     danger: Danger | None = None
+    fix: str = "apply the same there"
 
 
 NO_MISMATCH = Mismatch()
+_EXCEPT_GATEWAY = (
+    "add that cluster's gateway to the `except` of the egress rule for the internet, and allow its port"
+    " 15008 only for Pods that may call there"
+)
 
 
 class PodPolicies:
@@ -75,6 +83,7 @@ class PodPolicies:
 
     def __init__(self, engine: Engine, given: GivenWorkloads, closed: ClosedPods) -> None:
         self._given, self.groups, self.closed = given, Groups(engine, given), closed
+        self._internet = InternetRules(engine, given.inputs, closed.ends)
         self._policies = engine.derive("rules by policy", given.inputs.authorizations, self._read)
         self._general = engine.index(
             "rules for all Pods", self._policies, lambda _key, to: () if to.scope is None else (to.scope,)
@@ -109,9 +118,13 @@ class PodPolicies:
             names = [f"AuthorizationPolicy {some_of(missing)}"] if missing else []
             if own.network_policies and told.pods and not theirs.is_isolated:
                 names.append(f"NetworkPolicy {some_of(own.network_policies)}")
-            danger = None if names else _danger(own, to, theirs)
-            if (names or danger) and not self._is_meant(ctx, own.key):
-                return Mismatch(own.where, " and ".join(names), danger)
+            callers = () if names or to.is_direct else own.kept_out
+            if leaking := self._internet.letting_out(ctx, callers, to.origin.peer):
+                found = Mismatch(own.where, f"NetworkPolicy {some_of(leaking)}", fix=_EXCEPT_GATEWAY)
+            else:
+                found = Mismatch(own.where, " and ".join(names), None if names else _danger(own, to, theirs))
+            if (found.policies or found.danger) and not self._is_meant(ctx, own.key):
+                return found
         return NO_MISMATCH
 
     def are_missing(self, ctx: Context, to: Import, key: str) -> bool:
@@ -166,9 +179,9 @@ class PodPolicies:
             _listed(_rules(self._perhaps(ctx, info)) - used),
             self.closed.is_isolated(ctx, info),
         )
-        walls = self.closed.stays_local(ctx, info)
-        if walls and names.protections.allows_gaps(ctx, info):
-            walls = []
+        walls, kept_out = self.closed.stays_local(ctx, info), self._internet.kept_out(ctx, info)
+        if (walls or kept_out) and names.protections.allows_gaps(ctx, info):
+            walls, kept_out = [], ()
         own = _OwnRules(
             info.key,
             info.where,
@@ -179,6 +192,7 @@ class PodPolicies:
             tuple({each.name: each for policies in pods for each in policies}.values()),
             tuple(sorted({str(policy.key) for policy in walls})),
             tuple(self.closed.admitting_by_address(ctx, info)),
+            kept_out,
         )
         return (own,)
 

@@ -51,7 +51,7 @@ class NamingPolicies:
             for entry in self._naming.find(ctx, scope, dict(server.labels)):
                 is_by_label = _names(entry.called.pod_selector)
                 if (is_by_label or entry.home != namespace) and is_peer(entry.called, entry.home, server, ""):
-                    pods = (ends.of_pods(ctx, entry.home, "*", own) for own in _labels_of(entry.callers))
+                    pods = (ends.of_pods(ctx, entry.home, "*", own) for own in labels_of(entry.callers))
                     found.update(end for end in pods if self._may_call(ctx, end, server, info.selector))
         return sorted(found, key=lambda end: (end.namespace, end.labels))
 
@@ -99,7 +99,7 @@ def _selection(entry: _Entry) -> Selection:
     return scope, freeze(pods.match_labels)
 
 
-def _labels_of(selector: LabelSelector) -> Iterator[Labels]:
+def labels_of(selector: LabelSelector) -> Iterator[Labels]:
     """Yield the labels of Pods that have only what *selector* asks for."""
     asked = [each for each in selector.match_expressions if each.operator in {"In", "Exists"}]
     choices: list[Sequence[tuple[str, str]]] = [

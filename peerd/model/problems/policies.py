@@ -12,10 +12,11 @@ class DifferenceProblem(Area):
 
     guide = "reference/differences.md#when-calls-stay-here"
 
-    PeerLacksPolicy = Warn[str, str](
+    PeerLacksPolicy = Warn[str, str, str](
         "no call goes to {clusters} while it has Pods here, because the Pods there are not guarded by"
         " {policies}",
-        "apply the same there" + OR_MAY_DIFFER,
+        "{change}" + OR_MAY_DIFFER,
+        remedy="apply the same there, or leave that gateway out of the egress rule" + OR_MAY_DIFFER,
     )
 
 

@@ -11,12 +11,13 @@ from peerd.model.routing import Reason
 from peerd.peering.core.resources import decode_federated_service, service_payload
 from peerd.status.service_conditions import ROUTED, service_conditions
 from tests.support.builders import attached
+from tests.support.builders.drafts import running_gateway
 from tests.support.builders.kube_objects import pod as pod_tree
-from tests.support.builders.network_policies import network_policy
+from tests.support.builders.network_policies import IN_NAMESPACE, network_policy, to_ranges
 from tests.support.reported import Reported
 from tests.support.rigs import two_waypoints
 from tests.support.rigs.addon import BY_RULE, IN_MESH, Addon
-from tests.support.rigs.clusters import eastwest_gateway, gone, namespace, put, service
+from tests.support.rigs.clusters import eastwest_gateway, gone, namespace, put, put_all, service
 from tests.support.rigs.compared import callers, policy
 from tests.support.rigs.routing import GLOBAL, HOST, SERVICE, Mesh, notes, percent, pods, reviews
 
@@ -266,3 +267,35 @@ def test_no_waypoint_stands_in_for_ours_while_its_pods_lack_a_policy():
     assert two_waypoints.calls_peer(east, two_waypoints.WAYPOINT)
     east.apply([deny(labels={"app": "reviews"})])
     assert not two_waypoints.calls_peer(east, two_waypoints.WAYPOINT)
+
+
+def internet(*excepted, **rule):
+    return {"to": [{"ipBlock": {"cidr": "0.0.0.0/0", "except": list(excepted)}}], **rule}
+
+
+PRIVATE, HBONE = "10.0.0.0/8", [{"port": 15008}]
+EGRESS = {
+    "only the internet": (network_policy("jobs", egress=[internet(PRIVATE)]), False),
+    "for the whole namespace": (network_policy(egress=[internet(PRIVATE)]), False),
+    "the gateway is left out": (network_policy("jobs", egress=[internet(PRIVATE, "198.51.100.0/24")]), True),
+    "our Pods too": (network_policy("jobs", egress=[internet(PRIVATE), IN_NAMESPACE]), True),
+    "our Pods by their addresses": (network_policy("jobs", egress=[internet("169.254.0.0/16")]), True),
+    "only HTTPS": (network_policy("jobs", egress=[internet(PRIVATE, ports=[{"port": 443}])]), True),
+    "the gateway's port": (network_policy("jobs", egress=[internet(PRIVATE, ports=HBONE)]), True),
+    "the gateway's range": (
+        network_policy("jobs", egress=[internet(PRIVATE), to_ranges("198.51.100.0/24")]),
+        True,
+    ),
+    "for the Service's own Pods": (network_policy("reviews", egress=[internet(PRIVATE)]), True),
+    "of another team": (network_policy("jobs", "lab", egress=[internet(PRIVATE)]), True),
+}
+
+
+@pytest.mark.parametrize("mode", ["addon", "standalone"])
+@pytest.mark.parametrize(("wall", "is_open"), EGRESS.values(), ids=EGRESS)
+def test_a_peer_is_closed_while_a_rule_for_the_internet_leads_past_an_egress_policy(mode, wall, is_open):
+    pair = Pair(mode, [*put_all(*running_gateway(address="10.1.254.1")), put("NetworkPolicy", wall)])
+    reported = Reported("PeerLacksPolicy", "west", f"NetworkPolicy shop/{wall['metadata']['name']}", "except")
+    assert pair.calls_west() == is_open == (reported not in pair.east.problems(SERVICE))
+    pair.east.apply([pair.service(**notes(policy_gaps="allow"))])
+    assert pair.calls_west()
