@@ -26,7 +26,7 @@ from peerd.model.mesh import Settings
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.policies import DifferenceProblem, PolicyProblem
-from peerd.model.problems.waypoints import CLOSED_TO_PEERS, WaypointProblem
+from peerd.model.problems.waypoints import CLOSED_TO_PEERS, ClosedProblem, WaypointProblem
 from peerd.model.protection import CLOSING_RULES
 from peerd.model.routing import ClusterShare, Reason
 from peerd.operate.clusters import Cluster
@@ -43,6 +43,8 @@ _VERDICTS = frozenset(
     problem.code
     for problem in (
         *CLOSED_TO_PEERS,
+        ClosedProblem.AddedNameClosed,
+        ClosedProblem.RuleMissesName,
         DifferenceProblem.PeerLacksPolicy,
         PolicyProblem.PolicyMadeStricter,
         ReachProblem.NetworkPolicyDropsPeers,

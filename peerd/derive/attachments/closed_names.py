@@ -14,6 +14,7 @@ import msgspec
 from peerd.derive.addresses import VIRTUAL_RANGES
 from peerd.derive.attachments.envoy_policies import EnvoyPolicies, EnvoyPolicy, PolicyGroup
 from peerd.derive.attachments.protections import ATTACHED_FIELD, Protections
+from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import alias_role, service_entry_name
@@ -61,10 +62,11 @@ class ClosedNames:
         self,
         engine: Engine,
         protections: Protections,
+        traffic: TrafficObjects,
         scoped: Collection[str, ScopedService],
         per_pod: Collection[str, PerPodHostnames],
     ) -> None:
-        self._protections = protections
+        self._protections, self._traffic = protections, traffic
         self._policies = protections.policies
         self._per_pod = per_pod
         self.table = engine.derive("closures", scoped, self._closure, joined=(per_pod,))
@@ -144,6 +146,9 @@ class ClosedNames:
         info = scoped.info
         if scoped.has_global_names:
             yield from self._missed_policies(ctx, info, name, self._policies)
+            for route in self._traffic.refusals_skipped_by(ctx, info, name.host) if name.entry else ():
+                about = name.host, str(route), route.field, json.dumps(name.host)
+                yield True, ClosedProblem.RuleMissesName(info.where, ATTACHED_FIELD, *about)
         hosts = name.pattern if scoped.has_global_names else f"for other clusters, {info.service.hostname}"
         for waypoint in self._skipped(ctx, info):
             yield True, ClosedProblem.NameSkipsPodWaypoint(info.where, ATTACHED_FIELD, hosts, waypoint)

@@ -119,6 +119,7 @@ class TrafficObject(Record, frozen=True):
     mirrors: tuple[str, ...] = ()  # the hosts that get copies of its requests
     mirrored_subsets: tuple[tuple[str, str], ...] = ()  # these hosts, each with the subset that gets them
     changes: int = 0  # the RequestParts that it rewrites
+    refuses: bool = False  # it answers some requests itself, with a status such as 403
 
     @property
     def namespace(self) -> str:
@@ -189,6 +190,7 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
             mirrors=tuple(host for host, _ in mirrors),
             mirrored_subsets=tuple(to for to in mirrors if to[1]),
             changes=union_of(_istio_changes(spec)),
+            refuses=any(map(_refuses, spec.get("http", ()))),
         )
     if "parentRefs" not in spec:
         return TrafficObject(*head, "spec.targetRefs", targets_of(obj.references, namespace))
@@ -246,6 +248,13 @@ def with_settings(rule: TrafficObject, spec: _Tree) -> TrafficObject:
         selects_callers="workloadSelector" in spec,
         spec=msgspec.json.encode(spec),
     )
+
+
+def _refuses(rule: _Tree) -> bool:
+    """Return whether a rule answers with a client error. A fault for only some requests guards nothing."""
+    abort = rule.get("fault", {}).get("abort", {})
+    status = abort.get("httpStatus") if abort.get("percentage", {}).get("value") == 100 else None
+    return (status or rule.get("directResponse", {}).get("status")) in range(400, 500)
 
 
 def _istio_mirrors(spec: _Tree) -> Iterator[_Tree]:

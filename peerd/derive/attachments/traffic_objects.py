@@ -54,6 +54,9 @@ class TrafficObjects:
         )
         sticky = engine.index("sticky rules", objects, lambda _key, rule: [ONLY] if rule.is_sticky else [])
         self._has_sticky = engine.view("whether any rule is sticky", sticky, lambda _old, _new: True)
+        self._has_refusing = engine.distinct(
+            "whether any route refuses", (objects,), lambda route: [ONLY] if route.refuses else []
+        )
         self.outlines = engine.memo("outlines of routes", self._outline)  # by `<namespace>/<name>`
         self.diagnostics = engine.derive_many("routes that global names lack", scoped, self._check)
 
@@ -131,6 +134,16 @@ class TrafficObjects:
         own = self.of(ctx, info, host)
         others = (ctx.get(self.objects, f"VirtualService/{key}") for each in own for key in each.delegates)
         return [*own, *filter(None, others)]
+
+    def refusals_skipped_by(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
+        """Return the VirtualServices that refuse requests at a service's waypoint, unless *host* has one."""
+        if not info.service.has_waypoint or ctx.get(self._has_refusing, ONLY) is None:
+            return []
+        if any(each.kind == "VirtualService" for each in self.of(ctx, info, host)):
+            return []
+        found = self.with_delegates(ctx, info, info.service.hostname)
+        refusing = {each.key for each in found if each.refuses}
+        return [to for to in found if to.targets and (to.refuses or refusing.intersection(to.delegates))]
 
     def of_ingresses(self, ctx: Context, host: str) -> tuple[TrafficObject, ...]:
         """Return the objects of any namespace that lead to a subset of *host*, or choose its cluster."""

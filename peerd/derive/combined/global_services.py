@@ -98,8 +98,8 @@ class GlobalServices:
         # By `<namespace>/<name>` of the service.
         self.scoped = engine.union("scoped services and per-Pod names", scoped.table, self.per_pod.scoped)
         self.protections = protections
-        self.closed = ClosedNames(engine, protections, scoped.table, self.per_pod.table)
         self.traffic = TrafficObjects(engine, given, scoped=scoped.table)
+        self.closed = ClosedNames(engine, protections, self.traffic, scoped.table, self.per_pod.table)
         self.routed = RoutedNames(engine, given.settings.mode, self.traffic, scoped.table)
         self.pairs = WaypointPairs(
             engine, given, hostnames, protections=protections, traffic=self.traffic, scoped=scoped.table

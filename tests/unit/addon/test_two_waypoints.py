@@ -105,3 +105,31 @@ def test_status_names_what_a_global_name_lacks_and_the_name_stays_open(ordinary,
     assert east.workloads_of(f"shop/{HOST}")
     east.apply([put(fixed["kind"], fixed)])
     assert "RouteMissesName" not in codes(east)
+
+
+TO_REVIEWS = {"route": [{"destination": {"host": "reviews"}}]}
+
+
+def abort(percentage):
+    return TO_REVIEWS | {"fault": {"abort": {"httpStatus": 403, "percentage": {"value": percentage}}}}
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_open"),
+    [
+        ({"directResponse": {"status": 403}}, False),
+        (abort(100), False),
+        ({"delegate": {"name": "inner"}}, False),
+        ({"directResponse": {"status": 204}}, True),
+        (abort(5), True),
+    ],
+)
+def test_a_global_name_is_closed_while_it_would_skip_a_route_that_refuses_requests(rule, is_open):
+    rules = [rule | {"match": [{"uri": {"prefix": "/admin"}}]}, TO_REVIEWS]
+    inner = attached("VirtualService", "inner", http=[{"directResponse": {"status": 403}}])
+    east = east_with(SERVER, inner, attached("VirtualService", hosts=["reviews"], http=rules))
+    assert bool(east.service(f"shop/{HOST}").ports) == is_open == ("AddedNameClosed" not in codes(east))
+    assert east.exports["shop/reviews"].protection.closed == (() if is_open else (HOST,))
+    east.apply([put("VirtualService", attached("VirtualService", hosts=["reviews", HOST], http=rules))])
+    assert east.service(f"shop/{HOST}").ports
+    assert "AddedNameClosed" not in codes(east)
