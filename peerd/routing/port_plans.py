@@ -63,11 +63,11 @@ class PortPlan(Record, frozen=True):
     differs: bool = False  # whether the clusters serve different ports now
     pods: dict[str, list[tuple[Ports, int]]] = {}  # counted by the ports that they have; without an istiod
     # Only in mode addon:
-    needed: Ports = frozenset()  # those that a working cluster serves, unless they are for metrics
+    needed: Ports = frozenset()  # those that only working peers serve, unless they are for metrics
     of_each_pod: Ports = frozenset()  # the ports that all main Pods on our network have
     replaced: frozenset[str] = frozenset()  # their Pods do not count, because they lack the main port
     dangers: dict[str, Danger] = {}
-    has_all_here: bool = True  # our Pods serve all `needed` ports
+    has_all_here: bool = True  # our Pods serve all such ports too, so none is `needed`
 
     def backend(self, to: Backend) -> Backend:
         """Return a cluster as `shares` must see it."""

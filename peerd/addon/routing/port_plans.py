@@ -68,7 +68,7 @@ class IstiodPortPlans(PortPlans):
         return PortPlan(
             main,
             found.differ or bool(dangers),
-            needed=needed,
+            needed=needed - ours.served if ours else needed,
             of_each_pod=served.intersection(
                 *(to.of_each_pod for to in counted if to.of_each_pod is not None)
             ),

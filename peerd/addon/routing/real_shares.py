@@ -26,12 +26,24 @@ def with_real_shares(name: NameFacts, peers: list[PeerAssignment]) -> LoadAssign
     fractions = {} if name.override_shares else _call_fractions(name, peers)
     call_shares = name.override_shares or tuple(_effective_shares(name, peers, fractions))
     call_shares, cut_off = _mark_unsynced_mirrors(name, peers, call_shares), ""
-    called = [to.envoy_ports for to in peers if to.cluster in fractions or to.call_share.left_by]
-    if called and not name.serves_locally and (lost := sorted(name.needed_ports.difference(*called))):
+    if lost := sorted(_lost_ports(name, peers, fractions)):
         cut_off = (
             f"calls to port {some([str(to) for to in lost])} fail until a cluster that gets calls serves it"
         )
     return LoadAssignment(name, tuple(peers), fractions, call_shares, cut_off=cut_off)
+
+
+def _lost_ports(
+    name: NameFacts, peers: list[PeerAssignment], fractions: Mapping[str, float]
+) -> frozenset[int]:
+    """Return the ports that only peers without calls serve. Beside our Pods, only a danger is to blame."""
+    called = [to.envoy_ports for to in peers if to.cluster in fractions]
+    if name.serves_locally:
+        is_affected = any(to.call_share.keeping_out for to in peers)
+    else:
+        called += (to.envoy_ports for to in peers if to.call_share.left_by)
+        is_affected = bool(called)
+    return name.needed_ports.difference(*called) if is_affected else frozenset()
 
 
 def with_fractions(

@@ -261,3 +261,20 @@ def test_a_rollout_lets_no_worker_count_that_has_its_old_port():
     west = [*rollout("west", 1, 1), *members("west", "worker", 6, OLD, owner=("ReplicaSet", "worker"))]
     mesh = mesh_in(Addon, rollout("east", 0, 1), lambda to: west if to == "west" else [])
     assert percent(mesh, ORDINARY) == {"east": 50, "west": 50}
+
+
+def test_routed_is_false_while_the_port_of_our_workers_keeps_the_main_one_from_failing_over():
+    east = [*app("east", 0, ports=(WEB, ADMIN)), *members("east", "worker", 1, {"admin": 6060})]
+    mesh = mesh_in(Addon, east, lambda to: app(to, 2, ports=(WEB, ADMIN)))
+    routed = routed_of(mesh.east)
+    assert percent(mesh, ORDINARY, 6060) == {"east": 100}
+    assert (routed.status, "port 80 fail" in routed.message) == ("False", True)
+    mesh.east.apply([*members("east", "old", 1, OLD)])
+    assert routed_of(mesh.east).status == "True"
+
+
+def test_routed_is_false_while_the_main_port_fails_over_to_peers_that_lack_our_new_port():
+    east = [*app("east", 0, ports=(WEB, ADMIN)), *members("east", "worker", 1, {"admin": 6060})]
+    mesh = mesh_in(Addon, east, lambda to: app(to, 2, ports=(WEB,)))
+    assert percent(mesh, ORDINARY) == {"west": 50, "north": 50}
+    assert routed_of(mesh.east).status == "False"
