@@ -4,19 +4,16 @@ from collections import Counter
 
 from tests.conformance.no_harm.clusters import Clusters
 from tests.conformance.no_harm.harms import Harm, harms_of
-from tests.conformance.no_harm.open_faults import open_fault_of
 from tests.conformance.no_harm.setups import Setup, simpler
 from tests.conformance.no_harm.true_limits import limit_of
 
 
 def faults_of(setup: Setup, clusters: Clusters, tally: Counter[str]) -> list[Harm]:
-    """Return the worst harm of each kind outside the true limits and open faults, and count in *tally*."""
+    """Return the worst harm of each kind outside the true limits, and count in *tally*."""
     worst, limits = dict[str, Harm](), set()
     for harm in sorted(harms_of(setup, clusters, tally), key=lambda harm: harm.per_cent):
         if limit := limit_of(harm):
             limits.add(f"set-ups within the limit: {limit}")
-        elif fault := open_fault_of(harm):
-            limits.add(f"set-ups with the OPEN FAULT: {fault}")
         else:
             worst[harm.kind] = harm
     tally.update(["set-ups", f"set-ups in {setup.mode}", *limits])

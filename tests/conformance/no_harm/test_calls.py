@@ -13,13 +13,6 @@ from msgspec.structs import replace
 from tests.conformance.no_harm import clusters as rig
 from tests.conformance.no_harm.calls import DENY, EGRESS, INGRESS, NO_TUNNEL
 from tests.conformance.no_harm.harms import FAILS, PASSES, STAYS_HOME, harms_of
-from tests.conformance.no_harm.open_faults import (
-    INTERNET,
-    ONLY_METRICS,
-    ONLY_OWN_PORTS,
-    WALLED_WAYPOINT,
-    open_fault_of,
-)
 from tests.conformance.no_harm.search import faults_of, shrunk
 from tests.conformance.no_harm.setups import Egress, Place, Pod, Rule, Setup, draw
 from tests.conformance.no_harm.true_limits import TRUE_LIMITS, limit_of
@@ -28,6 +21,12 @@ PAGE = Path(__file__).parents[3] / "docs/reference/guarantees.md"
 SEEDS = range(150)
 PLAIN, NO_LAB = Place(), Place(rules=(Rule("DENY", "lab"),))
 SHOP, WEB = Rule("ALLOW", "shop"), Rule("ALLOW", "web")
+SHOP_AT_V2, WEB_AT_V2 = SHOP._replace(version="v2"), WEB._replace(version="v2")
+WITH_STRICTER_NORTH = {
+    "east": Place(("80", "9102")),
+    "west": Place(pods=(Pod(),) * 2),
+    "north": replace(NO_LAB, ports=("80", "9102")),
+}
 
 
 @pytest.fixture(scope="module")
@@ -44,14 +43,23 @@ WITHIN_LIMITS = {
     "Your steering": pair(Place(("80", "81")), weights=True),
     "Other ALLOW rules": pair(Place(rules=(SHOP,)), Place(rules=(SHOP, WEB))),
     "A new port for metrics": pair(Place(("80", "9102")), Place(pods=(Pod(),) * 3)),
+    "The main port fails over": pair(Place(("9000:grpc", "80"), (Pod(old=True),)), Place(("9000:grpc",))),
     "Another team's route": pair(ingress="chart", route="VirtualService lab"),
     "An egress policy that does not name the Service": pair(egress=(Egress("web", "the cluster"),)),
 }
-WITH_OPEN_FAULTS = {
-    INTERNET: pair(egress=(Egress("web", "the internet"),)),
-    ONLY_METRICS: pair(Place(("9000:grpc", "9102"), (Pod(old=True),)), Place(("9000:grpc",))),
-    ONLY_OWN_PORTS: pair(Place(("9000:grpc", "80"), (Pod(old=True),)), Place(("9000:grpc",))),
-    WALLED_WAYPOINT: pair(
+ALSO_WITHIN_LIMITS = [
+    ("The main port fails over", pair(Place(("9000:grpc", "9102"), (Pod(old=True),)), Place(("9000:grpc",)))),
+    ("A new port for metrics", Setup("addon", WITH_STRICTER_NORTH)),
+    (
+        "Other ALLOW rules",
+        pair(Place(rules=(SHOP_AT_V2,)), Place(pods=(Pod(), Pod("v2")), rules=(WEB_AT_V2,))),
+    ),
+    ("An egress policy that does not name the Service", pair(egress=(Egress("web", "the internet"),))),
+]
+ONCE_HARMFUL = {
+    "the owner's policy for the internet": pair(egress=(Egress("shop", "the internet"),)),
+    "the same in standalone": replace(pair(egress=(Egress("shop", "the internet"),)), mode="standalone"),
+    "the peer's waypoint may not call its Pods": pair(
         west=Place(admits=("the gateway",)), waypoint=True, ingress="managed", route="HTTPRoute shop"
     ),
 }
@@ -64,9 +72,9 @@ def test_random_setups_show_no_harm(clusters):
     assert tally["calls that an ordinary peer must get"] > len(SEEDS) / 2
 
 
-@pytest.mark.parametrize("fault", WITH_OPEN_FAULTS)
-def test_each_open_fault_still_needs_its_entry(clusters, fault):
-    assert fault in map(open_fault_of, harms_of(WITH_OPEN_FAULTS[fault], clusters, Counter()))
+@pytest.mark.parametrize("setup", ONCE_HARMFUL.values(), ids=ONCE_HARMFUL)
+def test_a_setup_that_was_harmed_is_not(clusters, setup):
+    assert not harms_of(setup, clusters, Counter())
 
 
 @pytest.mark.parametrize(
@@ -89,9 +97,9 @@ def test_the_manual_lists_exactly_the_true_limits():
     assert re.findall(r"^\| \*\*(.+?)\*\*", section, re.MULTILINE) == [*TRUE_LIMITS] == [*WITHIN_LIMITS]
 
 
-@pytest.mark.parametrize("title", WITHIN_LIMITS)
-def test_each_true_limit_is_still_needed(clusters, title):
-    assert {limit_of(harm) for harm in harms_of(WITHIN_LIMITS[title], clusters, Counter())} == {title}
+@pytest.mark.parametrize(("title", "setup"), [*WITHIN_LIMITS.items(), *ALSO_WITHIN_LIMITS])
+def test_each_true_limit_is_still_needed(clusters, title, setup):
+    assert {limit_of(harm) for harm in harms_of(setup, clusters, Counter())} == {title}
 
 
 @pytest.mark.parametrize(

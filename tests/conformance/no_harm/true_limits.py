@@ -35,8 +35,9 @@ def _further_allow_rule(harm: Harm) -> bool:
     """Both clusters have ALLOW policies for that Pod, and the peer's admit somebody."""
     if harm.cause != ALLOW or harm.ending.cluster == "east":
         return False
-    theirs = _allowed(harm.place, harm.place.pods[harm.ending.pod])
-    ours = [_allowed(harm.setup.east, pod) for pod in harm.setup.east.pods]
+    called = harm.place.pods[harm.ending.pod]
+    theirs = _allowed(harm.place, called)
+    ours = [_allowed(harm.setup.east, pod) for pod in (*harm.setup.east.pods, called)]
     return bool(theirs - {"nobody"}) and any(each and each != theirs for each in ours)
 
 
@@ -46,14 +47,28 @@ def _allowed(place: Place, pod: Pod) -> set[str]:
 
 @_row("A new port for metrics")
 def _port_for_metrics(harm: Harm) -> bool:
-    """For some port, the clusters that serve this one have fewer than half of all Pods."""
-    places = harm.setup.clusters.values()
+    """For some port, the clusters that serve this one have fewer than half of all Pods.
+
+    A third cluster with other policies is closed or stands by, so it does not count.
+    """
+    east = harm.setup.east
+    places = [to for to in harm.setup.clusters.values() if to is harm.place or {*to.rules} == {*east.rules}]
     staying = [place for place in places if place.serving(harm.call.port)]
     is_crowded = any(
         0 < 2 * sum(len(to.serving(port)) for to in staying) < sum(len(to.serving(port)) for to in places)
-        for port in harm.setup.east.numbers
+        for port in east.numbers
     )
     return harm.cause == NO_PORT and harm.call.port in FOR_METRICS and is_crowded and harm.setup.is_addon
+
+
+@_row("The main port fails over")
+def _main_port_fails_over(harm: Harm) -> bool:
+    """No ready Pod of ours has it. The called port is for metrics, or some cluster's Service lacks it."""
+    setup, port = harm.setup, harm.call.port
+    main = min(setup.east.numbers, key=FOR_METRICS.__contains__)
+    is_minor = port in FOR_METRICS or any(port not in place.numbers for place in setup.clusters.values())
+    fails_in_peer = harm.verb == FAILS and harm.ending.cluster != "east"
+    return setup.is_addon and fails_in_peer and is_minor and not setup.east.serving(main)
 
 
 @_row("Another team's route")
@@ -66,7 +81,11 @@ def _route_of_another_team(harm: Harm) -> bool:
 
 @_row("An egress policy that does not name the Service")
 def _wide_egress_policy(harm: Harm) -> bool:
-    """It selects single Pods, and allows their own namespace or the whole cluster."""
+    """It selects single Pods, and allows their namespace or the cluster. Or it is another team's, and allows
+    the internet.
+    """
+    if (harm.verb, harm.cause) == (PASSES, EGRESS):
+        return harm.call.caller != "shop" and any(each.to == "the internet" for each in harm.setup.egress)
     return (harm.verb, harm.cause) == (FAILS, EGRESS) and any(
         each.caller == harm.call.caller and each.to in {"the cluster", each.caller}
         for each in harm.setup.egress
