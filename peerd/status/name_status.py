@@ -134,7 +134,7 @@ class NameStatus:
             rollouts=ctx.find(self._rollouts.running, service)[: STATUS_NAMES.value] if own else (),
             unready=tuple(sorted(unready)),
             has_sidecars=any(offer.sidecars for offer in offers.values()),
-            dropped=self._dropped(ctx, service, may_be_spared=not called and not is_local),
+            dropped=self._dropped(ctx, service, may_be_spared=bool(clusters) and not (called or is_local)),
         )
 
     def _dropped(self, ctx: Context, service: str, *, may_be_spared: bool) -> Diagnostic | None:

@@ -194,7 +194,7 @@ class ServedNames:
             return None
         own = ServingCluster(self._cluster, healthy=_healthy(self._exports.get(str(scoped.info.object))))
         name, service = self._status.get(scoped.definition.key), scoped.info.service
-        status = self.status(scoped.definition.key) if name and name.idle_here else WORKS
+        status = self.status(scoped.definition.key) if name and (name.idle_here or name.dropped) else WORKS
         trouble = None if status is WORKS else status
         return ServedName(
             service.name, service.namespace, service.hostname, (own,), "", status.effect, trouble=trouble

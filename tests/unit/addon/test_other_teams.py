@@ -65,6 +65,14 @@ def test_a_route_that_hides_callers_closes_only_the_way_of_its_own_waypoint():
     assert east.codes("Service/lab/try") == ["PeerRefusesRoute"]
 
 
+def test_a_refused_route_is_in_the_status_record_of_a_service_that_no_peer_has():
+    east, west = linked([*lab(BOUND | GLOBAL), ONLY_SHOP, UNREADY], [*lab(), ONLY_SHOP])
+    write(east, pod("try-1", "try", "10.1.5.1", namespace="lab", ports={"http": 8080}), route_of_lab())
+    settle(east, west)
+    assert east.federation["lab/try.lab.mesh.internal"].dropped.code == "PeerRefusesRoute"
+    assert east.world.served_names.unpeered("lab/try.lab.svc.cluster.local").trouble.is_trouble
+
+
 @pytest.mark.provokes("ForeignRouteSkipsPolicy")
 def test_while_the_peer_gets_no_requests_the_route_gets_a_warning():
     east, _ = linked([*lab(), route_of_lab(), ONLY_SHOP, reviews(failover="west")], [*lab(), ONLY_SHOP])
