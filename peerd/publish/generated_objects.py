@@ -103,9 +103,7 @@ class GeneratedObjects:
                 previous, GeneratedServiceImport
             )
             if isinstance(previous, GeneratedServiceEntry):
-                self._service_entries[previous.service].discard(key)
-                if self._synthetic.get(_synthetic_waypoint_key(previous)) is previous:
-                    del self._synthetic[_synthetic_waypoint_key(previous)]
+                self._forget_entry(key, previous)
             if generated is None:
                 self._quota.remove(key)
                 if key not in self._live:
@@ -123,6 +121,13 @@ class GeneratedObjects:
                 self._request_service(generated.service)
         for key in self._quota.with_room():
             self._request(key)
+
+    def _forget_entry(self, key: str, entry: GeneratedServiceEntry) -> None:
+        self._service_entries[entry.service].discard(key)
+        if not self._service_entries[entry.service]:
+            del self._service_entries[entry.service]
+        if self._synthetic.get(_synthetic_waypoint_key(entry)) is entry:
+            del self._synthetic[_synthetic_waypoint_key(entry)]
 
     def update_mirrors(self, commit: Commit) -> None:
         """Receive which peers the mirrors avoid. Call it before `update`."""

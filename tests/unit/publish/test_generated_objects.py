@@ -61,6 +61,13 @@ async def test_service_entries_come_first_and_go_last():
     assert rig.api.objects == {}
 
 
+async def test_nothing_is_remembered_of_a_service_that_has_gone():
+    rig = await started(entry(), endpoints())
+    rig.kept.update([(key_of(entry()), None), (key_of(endpoints()), None)])
+    await rig.settle()
+    assert [name for name, table in vars(rig.kept).items() if isinstance(table, dict | set) and table] == []
+
+
 async def test_a_synthetic_waypoint_gets_its_address_while_a_peer_is_silent_and_is_deleted_later():
     host = "autogen-reviews.shop.svc.cluster.local"
     synthetic = SyntheticWaypoint("shop", "autogen-reviews", host)
