@@ -27,7 +27,7 @@ from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
-from peerd.model.work_budget import Work, WorkBudget
+from peerd.model.work_budget import WorkBudget
 from peerd.transport.tasks import Slice, is_set_within
 from peerd.world import World
 from peerd.xds.core.address import encode_address
@@ -124,7 +124,7 @@ class Pipeline:
         self._done = asyncio.Event()  # set after the next batch
         self._stored = 0  # the last revision of the store
         self.new_services = NewServices()
-        self._budget, self._returns = budget or WorkBudget(), Work(RETURNING_NAMES)
+        self._budget = budget or WorkBudget()
         self._slow = frozenset[str]()  # the links with a slow gateway, at the last look
         self._futile_since: dict[str, float] = {}  # by service
         self.revisions = 0
@@ -197,7 +197,7 @@ class Pipeline:
             service for service, since in self._futile_since.items() if now < since + _FUTILE_SECONDS
         }:
             ready = {service: links for service, links in ready.items() if service not in held}
-        waiting.release(self._budget.choose(self._returns, ready, now))
+        waiting.release(self._budget.choose(RETURNING_NAMES, ready, now))
 
     async def _run_batch(self) -> None:
         done, self._done = self._done, asyncio.Event()
@@ -216,7 +216,7 @@ class Pipeline:
         while not self._world.work(work.is_over):
             await work.pause()
         commit = self._world.commit()
-        self._budget.spend(self._returns, self._world.waiting.take_hurried(), _now())
+        self._budget.spend(RETURNING_NAMES, self._world.waiting.take_hurried(), _now())
         if not self._world.has_more_steps:
             self.new_services.end(_now())
         if await self._store_resources(commit):

@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 
+from msgspec.structs import replace
+
 from peerd.explain import waypoint
 from peerd.explain.clusters import unseen
 from peerd.explain.facts import Share, Tree, condition, dig
@@ -10,18 +12,17 @@ from peerd.explain.hostnames import object_of
 from peerd.explain.name import CALL_ORDINARY_NAME, closed, misjudged, not_offered
 from peerd.explain.records import own_port
 from peerd.explain.sharing import Cause, not_shared, spans_clusters, stays_here
-from peerd.explain.steps import Result, Step, StepKind, failure, step_of
+from peerd.explain.steps import Result, Step, StepKind, ends_call, failure, step_of
 from peerd.explain.unready import why_unready
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service
-from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.keys import SCOPE, TRUST_DOMAIN
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.paths import EXPOSE
 from peerd.model.problems.policies import DifferenceProblem
-from peerd.model.record import Record
 from peerd.model.routing import REFUSALS, SCOPE_RULE_FIX, Reason
 from peerd.status.service_conditions import CLOSED, REACHABLE
 
@@ -38,20 +39,7 @@ _FIXES: dict[str, str] = {
 _ONLY_FROM_AFAR = {"OutsideMesh", "Sidecars", "Waypoint"}  # the reasons of problems that spare local callers
 
 
-class MissingEndpoint(Record, frozen=True):
-    """A cause and its fix. It is `vague` if there are simply no Pods, which may well be meant."""
-
-    text: str
-    fix: str
-    vague: bool = False
-    code: str = CallProblem.NoUsableEndpoint.code
-
-    def step(self, view: View, share: Fraction) -> Step:
-        """Endpoints that are no Pods may be among the objects that could not be read."""
-        kinds = {kind for kind, _ in view.objects.lists}
-        is_sure = not (self.vague and view.from_objects) or {"EndpointSlice", "WorkloadEntry"} <= kinds
-        result = Result.FAILED if is_sure else Result.SUSPECT
-        return Step(StepKind.PODS, result, self.text, self.fix, view.cluster, share, code=self.code)
+_missing = CallProblem.NoUsableEndpoint.of
 
 
 def causes(
@@ -79,8 +67,8 @@ def causes(
         ranked.append((_VAGUE if lacks_label else _CLEAR, _no_path(home.cluster, left_out)))
     is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
     if is_ours or not ranked:
-        missing = why_missing(service, port, home, from_afar=False)
-        ranked.append((_VAGUE_HERE if missing.vague else _CLEAR, missing.step(home, Fraction())))
+        missing = next(_causes(service, port, home, from_afar=False))
+        ranked.append((_CLEAR if ends_call(missing) else _VAGUE_HERE, _step(missing, home, Fraction())))
     return [step for _, step in sorted(ranked, key=lambda each: each[0])]
 
 
@@ -142,51 +130,54 @@ def _inside(cluster: str, far: View | None, called: Service, port: int, home: Vi
     for address in far.records.waypoints(service):
         if not waypoint.pods(far, None, address):
             return _CLEAR, waypoint.down(far, address, Fraction())
-    missing = why_missing(service, port, far, from_afar=True)
-    return _VAGUE if missing.vague else _CLEAR, missing.step(far, Fraction())
+    missing = next(_causes(service, port, far, from_afar=True))
+    return _CLEAR if ends_call(missing) else _VAGUE, _step(missing, far, Fraction())
 
 
-def why_missing(service: Service, port: int, view: View, *, from_afar: bool) -> MissingEndpoint:
+def why_missing(service: Service, port: int, view: View, share: Fraction, *, from_afar: bool) -> Step:
     """Say why *view* has no endpoint for a port of *service*. A caller *from_afar* is in another cluster."""
-    return next(_causes(service, port, view, from_afar=from_afar))
+    return _step(next(_causes(service, port, view, from_afar=from_afar)), view, share)
 
 
-def _causes(service: Service, port: int, view: View, *, from_afar: bool) -> Iterator[MissingEndpoint]:
+def _step(missing: Diagnostic, view: View, share: Fraction) -> Step:
+    """Endpoints that are no Pods may be among the objects that could not be read."""
+    kinds = {kind for kind, _ in view.objects.lists}
+    is_sure = ends_call(missing) or not view.from_objects or {"EndpointSlice", "WorkloadEntry"} <= kinds
+    return step_of(failure(missing, is_sure=is_sure), StepKind.PODS, view.cluster, share)
+
+
+def _causes(service: Service, port: int, view: View, *, from_afar: bool) -> Iterator[Diagnostic]:
+    """Yield the likeliest first. It is only a warning if there are simply no Pods, which may be meant."""
     what = "Service {}/{}".format(*object_of(service))
     tree = view.service_object(service)
     ready = [each for each in view.records.ready(service) if each.cluster_id == view.cluster]
     with_port = [each for each in ready if own_port(service, each, port) is not None]
     if all(each.service_port != port for each in service.ports) and service.addresses:
-        problem = CallProblem.ClusterLacksPort.of(view.cluster, port)
-        yield MissingEndpoint(problem.message, problem.fix, code=problem.code)
+        yield CallProblem.ClusterLacksPort.of(view.cluster, port)
     if ready and not with_port:
         targets = {each["port"]: each.get("targetPort") for each in dig(tree, "spec", "ports") or ()}
         if isinstance(name := targets.get(port), str):
             yield _of_problem(what, ReachProblem.NoTargetPort.of(port, name))
-        yield MissingEndpoint(
-            f"no Pod of {what} has a port behind port {port}", "correct the Service's ports"
-        )
+        yield _missing(f"no Pod of {what} has a port behind port {port}", "correct the Service's ports")
     objects = ["/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry")]
     for problem in view.served.problems_of(*objects) if with_port and from_afar else ():
         if ReachProblem.has(problem) and PROBLEMS[problem.code].reason in _ONLY_FROM_AFAR:
             yield _of_problem(what, problem)
     if with_port and (service.load_balancing or LoadBalancing()).mode is Mode.STRICT:
         text = f"{what} has internalTrafficPolicy Local, and no ready Pod on the caller's node"
-        yield MissingEndpoint(text, "run a Pod on that node, or remove the field")
+        yield _missing(text, "run a Pod on that node, or remove the field")
     if with_port:
-        yield MissingEndpoint(f"{what} has ready Pods, but they are not offered yet", "try again", vague=True)
+        yield _missing(f"{what} has ready Pods, but they are not offered yet", "try again").as_warning()
     for workload in filter(view.owns, view.records.members(service)):
         yield _unready(service.hostname, view.pod(workload), workload.namespace, workload.name)
     if service.name.count(".") == 2:  # the name of one Pod
-        yield MissingEndpoint(
-            f"no running Pod has the hostname {service.name.partition('.')[0]}", "start that Pod"
-        )
+        yield _missing(f"no running Pod has the hostname {service.name.partition('.')[0]}", "start that Pod")
     if tree is not None and view.objects.has("Pod", service.namespace):
         yield from _of_selector(what, tree, view)
-    yield MissingEndpoint(f"{what} has no endpoint", "check its selector and its Pods", vague=True)
+    yield _missing(f"{what} has no endpoint", "check its selector and its Pods").as_warning()
 
 
-def _of_selector(what: str, service: Tree, view: View) -> Iterator[MissingEndpoint]:
+def _of_selector(what: str, service: Tree, view: View) -> Iterator[Diagnostic]:
     namespace, selector = service["metadata"]["namespace"], dig(service, "spec", "selector")
     if not selector:
         yield _of_problem(what, ReachProblem.NoSelector.of(""))
@@ -198,20 +189,17 @@ def _of_selector(what: str, service: Tree, view: View) -> Iterator[MissingEndpoi
     yield _of_problem(what, ReachProblem.SelectorMatchesNothing.of(written, ""))
 
 
-def _of_problem(what: str, problem: Diagnostic) -> MissingEndpoint:
+def _of_problem(what: str, problem: Diagnostic) -> Diagnostic:
     """Explain a missing endpoint by a problem.
 
     Derivation judges only global services. For the others, this module makes the same records.
     """
-    return MissingEndpoint(
-        f"{what}: {problem.message}", problem.fix, problem.severity < Level.ERROR, problem.code
-    )
+    return replace(problem, message=f"{what}: {problem.message}")
 
 
-def _unready(what: str, pod: Tree | None, namespace: str, name: str) -> MissingEndpoint:
+def _unready(what: str, pod: Tree | None, namespace: str, name: str) -> Diagnostic:
     if pod is None:
-        return MissingEndpoint(f"no endpoint of {what} is ready, such as {name}", "see its Events and logs")
+        return _missing(f"no endpoint of {what} is ready, such as {name}", "see its Events and logs")
     fix = f"see `kubectl describe pod {name} -n {namespace}`"
-    return MissingEndpoint(
-        f"no Pod of {what} is ready ({name} {why_unready(pod).text})", fix, code=ReachProblem.NotReady.code
-    )
+    text = f"no Pod of {what} is ready ({name} {why_unready(pod).text})"
+    return note(Level.ERROR, text, fix=fix, code=ReachProblem.NotReady.code)

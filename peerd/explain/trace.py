@@ -468,7 +468,7 @@ class _Trace:
                 yield from self._arrive(far, caller, service, by_weight(bridged, share))
             return
         if not chosen:
-            yield why_missing(service, self._port, far, from_afar=True).step(far, share)
+            yield why_missing(service, self._port, far, share, from_afar=True)
             return
         if not far.from_objects and not self._home.from_objects:
             strangers = [each for each in chosen if str(identity_of(each)) not in called.subject_alt_names]
@@ -492,7 +492,7 @@ class _Trace:
         if chosen := by_weight((each for each in ready if target_port(service, each, self._port)), share):
             yield from self._arrive(view, caller, service, chosen)
         else:
-            yield why_missing(service, self._port, view, from_afar=False).step(view, share)
+            yield why_missing(service, self._port, view, share, from_afar=False)
 
     def _arrive(self, view: View, caller: Caller, service: Service, chosen: Chosen) -> list[Step]:
         return arrive(view, caller, chosen, lambda each: target_port(service, each, self._port), self._port)

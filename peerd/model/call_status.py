@@ -1,12 +1,11 @@
 """The status record of a shared name. Conditions, commands, the page, the log and the metrics print it."""
 
-from datetime import UTC, datetime
 from enum import StrEnum
 
 from msgspec.structs import replace
 
 from peerd.model.diagnostic import Diagnostic, Level, note
-from peerd.model.printable import some
+from peerd.model.printable import rfc3339, some
 from peerd.model.problems.base import Problem
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
@@ -90,7 +89,7 @@ class CallStatus(Record, frozen=True):
             found = _FAILURES[self.state](where, "", hosts, self.fix)
         if self.state is CallState.SOME_FAIL:
             found = replace(found, message=f"some {found.message}")
-        since = f"{datetime.fromtimestamp(self.since, UTC):%Y-%m-%dT%H:%M:%SZ}" if self.since else ""
+        since = rfc3339(self.since) if self.since else ""
         found = replace(found, state=self.state, reason=self.cause, since=since, works=works)
         return found.as_warning() if self.expected else found
 

@@ -31,8 +31,7 @@ def announced_places(info: PeerInfo) -> frozenset[HostPort]:
 def remember(history: GatewayHistory, before: PeerInfo, now: PeerInfo) -> GatewayHistory:
     present = announced_places(now)
     if now.addresses and not any(each.control_port for each in now.addresses):
-        # An older version of peerd does not announce control ports. So a missing control port does not mean
-        # that the port has changed.
+        # The peer names no control port now. That does not mean that the port has changed.
         addresses = tuple(msgspec.structs.replace(each, control_port=0) for each in before.addresses)
         before = msgspec.structs.replace(before, addresses=addresses)
     gone = sorted(announced_places(before) - present)

@@ -7,7 +7,6 @@ from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.model.versions import Version, numbers, tag_of
 
-SUPPORTED = (1, 30)
 RELEASES_PAGE = "docs/platform/istio-releases.md"
 _FIRST_AMBIENT = (1, 18)
 _VERSION_LABELS = ("app.kubernetes.io/version", "helm.sh/chart", "operator.istio.io/version")

@@ -50,6 +50,10 @@ def moment(seconds: float) -> str:
         return "an unknown time"
 
 
+def rfc3339(seconds: float) -> str:
+    return f"{dt.datetime.fromtimestamp(seconds, dt.UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
 def columns(rows: Sequence[Sequence[str]], gap: int) -> tuple[str, ...]:
     """Return the lines of a table with *gap* blanks between its columns."""
     cells = [[printable(cell) for cell in row] for row in rows]

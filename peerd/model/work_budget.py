@@ -4,7 +4,7 @@ A fault of one peer may concern every Service. Working on all of them at once ta
 proxies need, so their probes fail, and that causes more work. Only what ends failing calls is done at once.
 Returns and reconnects share this budget.
 
-Each kind of work has a limit in Services a second. That is its rate if no other kind waits.
+Each kind of work is named by its limit in Services a second. That is its rate if no other kind waits.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -38,17 +38,17 @@ class WorkBudget:
     def __init__(self, slow_gateways: SlowGateways = frozenset) -> None:
         self.slow_gateways = slow_gateways
         self._spent_until = -inf
-        self._waiting: dict[Work, _Waiting] = {}
-        self._large_since: dict[Work, float] = {}
+        self._waiting: dict[Limit, _Waiting] = {}
+        self._large_since: dict[Limit, float] = {}
 
-    def choose(self, work: "Work", waiting: Mapping[_Key, Collection[str]], now: float) -> list[_Key]:
+    def choose(self, work: Limit, waiting: Mapping[_Key, Collection[str]], now: float) -> list[_Key]:
         """Return the first keys of *waiting* that may be done now. Each has the links that it would load.
 
         If they are many, those for a slow gateway wait for calmer times. The others do not wait for them.
         Ask again soon, until none is left.
         """
         ready: Collection[_Key] = waiting
-        if len(waiting) <= work.limit.value * BURST_SECONDS:
+        if len(waiting) <= work.value * BURST_SECONDS:
             self._large_since.pop(work, None)
         elif now - self._large_since.setdefault(work, now) >= SLOW_PROBES_S.value - BURST_SECONDS:
             if self.slow_gateways():
@@ -57,15 +57,15 @@ class WorkBudget:
             ready = [key for key, links in waiting.items() if slow.isdisjoint(links)]
         return list(islice(ready, self._take(work, len(ready), now)))
 
-    def _take(self, work: "Work", wanted: int, now: float) -> int:
+    def _take(self, work: Limit, wanted: int, now: float) -> int:
         """Return how many of the *wanted* Services may be done now."""
-        rate, waiting = work.limit.value, self._waiting.get(work)
+        rate, waiting = work.value, self._waiting.get(work)
         if not wanted or (waiting is None and wanted <= rate * self._seconds_left(now)):
             self._waiting.pop(work, None)
             self.spend(work, wanted, now)
             return wanted
         if waiting is None:
-            hit(work.limit)
+            hit(work)
             waiting = self._waiting[work] = _Waiting(now + BURST_SECONDS)
         waiting.most = max(waiting.most, wanted)
         if now < waiting.next_batch:
@@ -78,16 +78,9 @@ class WorkBudget:
         self.spend(work, granted, now)
         return granted
 
-    def spend(self, work: "Work", count: int, now: float) -> None:
+    def spend(self, work: Limit, count: int, now: float) -> None:
         """Count work that could not wait, so that other work does not come on top of it."""
-        self._spent_until = min(max(self._spent_until, now) + count / work.limit.value, now + BURST_SECONDS)
+        self._spent_until = min(max(self._spent_until, now) + count / work.value, now + BURST_SECONDS)
 
     def _seconds_left(self, now: float) -> float:
         return BURST_SECONDS - max(0.0, self._spent_until - now)
-
-
-@dataclass(frozen=True, slots=True, eq=False)
-class Work:
-    """One kind of work."""
-
-    limit: Limit

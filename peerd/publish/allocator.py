@@ -5,7 +5,8 @@ Takeovers that outlive their Services are recorded in the same way (decision D23
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Protocol
 
 import structlog
@@ -13,7 +14,6 @@ import structlog
 from peerd.derive.commit import Commit
 from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Takeover
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.journal import StateError
@@ -74,15 +74,11 @@ class DiskAllocator(Allocator):
         self._allocations = allocations
         self._takeovers = takeovers
         self._retry = retry
-        # The hosts and services that commits have requested. `free_unused` frees all other records.
-        self._requested_hosts: set[str] | None = set()
-        self._requested_takeovers: set[str] = set()
         self._written: list[Change] = []
         """The records of the running write, and of earlier writes that failed in part."""
         self._unreported: deque[Change] = deque()
         """Records on disk that derivation does not have yet."""
         self._pending = False
-        self._free_unused = False
         self._failing = False
         self._empty = not self.restore()
         """Whether the disk had no records at the start. `free_unused` resets it."""
@@ -97,11 +93,14 @@ class DiskAllocator(Allocator):
 
     def free_unused(self) -> None:
         """Let the next call of `record` free the unused records."""
-        self._free_unused, self._empty = True, False
+        self._empty = False
+        self._later += self._allocations.free_unused, self._takeovers.free_unused
 
     async def record(self, commit: Commit) -> list[Change]:
-        self._request_hosts(commit.wanted_hosts)
-        self._request_takeovers(commit.takeovers)
+        if commit.wanted_hosts:
+            self._later.append(partial(self._allocations.want, commit.wanted_hosts))
+        if commit.takeovers:
+            self._later.append(partial(self._takeovers.want, commit.takeovers))
         self._unreported += await self._write_pending()
         # Returned records start a new batch. That batch calls this method again, and so gets the next ones.
         return [self._unreported.popleft() for _ in range(min(RECORDS_PER_BATCH, len(self._unreported)))]
@@ -109,8 +108,10 @@ class DiskAllocator(Allocator):
     async def _write_pending(self) -> list[Change]:
         """Start a write if one is needed. Return its records, or nothing if it has not ended yet."""
         if self._writing is None:
-            self._apply_later()
-            if not self._pending:
+            later, self._later = self._later, []
+            for change in later:
+                change()
+            if not later and not self._pending:
                 return []
             self._writing = asyncio.ensure_future(asyncio.to_thread(self._write))
             await asyncio.wait({self._writing}, timeout=_PATIENCE_SECONDS)
@@ -147,49 +148,6 @@ class DiskAllocator(Allocator):
         task.exception()  # marks the exception as retrieved, in case `record` is not called again
         return True
 
-    def _request_hosts(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Each host comes with its pool. None in place of the pool frees the host's address."""
-        changes = tuple(hosts)
-        if not changes:
-            return
-        if self._requested_hosts is not None:
-            for host, pool in changes:
-                if pool is None:
-                    self._requested_hosts.discard(host)
-                else:
-                    self._requested_hosts.add(host)
-        self._change_records(lambda: self._allocations.want(changes))
-
-    def _request_takeovers(self, takeovers: Iterable[tuple[str, Takeover | None]]) -> None:
-        changes = tuple(takeovers)
-        if not changes:
-            return
-        for service, takeover in changes:
-            if takeover is None:
-                self._requested_takeovers.discard(service)
-            else:
-                self._requested_takeovers.add(service)
-        self._change_records(lambda: self._takeovers.want(changes))
-
-    def _change_records(self, change: Callable[[], None]) -> None:
-        self._pending = True
-        if self._writing is None:
-            change()
-        else:
-            self._later.append(change)
-
-    def _apply_later(self) -> None:
-        later, self._later = self._later, []
-        for change in later:
-            change()
-        if self._free_unused:
-            self._free_unused = False
-            if self._requested_hosts is not None:
-                self._pending = True
-                self._allocations.retain(self._requested_hosts)
-                self._takeovers.retain(self._requested_takeovers)
-                self._requested_hosts = None
-
     def _write(self) -> None:
         # Keep the result of the first call if the second one fails.
         self._written += self._allocations.record()
@@ -202,7 +160,7 @@ class DiskAllocator(Allocator):
             if not self._failing:
                 # A full disk is not a bug: log the reason without a traceback.
                 log.error("allocations_not_recorded", reason=str(error), retry_seconds=_RETRY_SECONDS)  # noqa: TRY400
-            self._failing = True
+            self._failing = self._pending = True
             self._recovered.clear()
             self._retry_later()
             return []

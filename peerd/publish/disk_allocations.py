@@ -5,7 +5,7 @@ is already recorded always wins. A new address is written to disk before derivat
 address is not used again for an hour.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Set
+from collections.abc import Callable, Iterable, Mapping, Set
 from itertools import takewhile
 
 import msgspec
@@ -73,7 +73,7 @@ class DiskAllocations:
             raise StateError(table.path, f"holds no allocations ({error})", "move it away") from error
         mark = self._entries.pop(_UNFINISHED, None)
         self.unfinished = not self._entries if mark is None else not mark.freed
-        """True if the table was lost and `retain` has not been called since.
+        """True if the table was lost and `free_unused` has not been called since.
 
         If so, some names may lack an address here, although other clusters know them.
         """
@@ -83,6 +83,7 @@ class DiskAllocations:
         self._resting = {host: None for _, host in resting}  # the oldest first
         self._last_freed = resting[-1][0] if resting else 0.0
         self._used = {address for entry in self._entries.values() for address in addresses_of(entry)}
+        self._unclaimed = set(self._entries)  # restored, and not passed to `want` since
 
     def restore(self) -> list[AllocationChange]:
         """Return every allocation in use, for the first run of derivation."""
@@ -99,20 +100,19 @@ class DiskAllocations:
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
         """Record the pool from which each host needs an address. None means that the host needs none."""
         for host, pool in hosts:
+            self._unclaimed.discard(host)
             if pool is None:
                 self._waiting.pop(host, None)
                 self._release(host)
             else:
                 self._waiting[host] = pool
 
-    def retain(self, hosts: Collection[str]) -> None:
-        """Release the addresses of hosts not in *hosts*. Call this when every source and peer is synced."""
+    def free_unused(self) -> None:
+        """Release the addresses that nobody has wanted. Call this when every source and peer is synced."""
         if self.unfinished:
             self.unfinished = False
             self._table.delete(_UNFINISHED)
-        for host, entry in list(self._entries.items()):
-            if not entry.freed and host not in hosts and host not in self._waiting:
-                self._release(host)
+        self.want([(host, None) for host in sorted(self._unclaimed)])
 
     def record(self) -> list[AllocationChange]:
         """Choose addresses, write them to disk, and then return the changes for derivation.

@@ -4,7 +4,7 @@ If peerd uses an API server, it records takeovers in generated ServiceEntries in
 (peerd/publish/generated_objects.py).
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 
 import msgspec
 
@@ -30,6 +30,7 @@ class DiskTakeovers:
                 self._takeovers[service] = msgspec.msgpack.decode(raw, type=Takeover)
         except msgspec.DecodeError as error:
             raise StateError(table.path, f"holds no takeovers ({error})", "move it away") from error
+        self._unclaimed = set(self._takeovers)  # restored, and not passed to `want` since
 
     def restore(self) -> list[TakeoverChange]:
         return [TakeoverChange(service, takeover) for service, takeover in sorted(self._takeovers.items())]
@@ -37,6 +38,7 @@ class DiskTakeovers:
     def want(self, changes: Iterable[tuple[str, Takeover | None]]) -> None:
         """Record the takeover of each service (`Commit.takeovers`). None deletes the service's takeover."""
         for service, takeover in changes:
+            self._unclaimed.discard(service)
             if self._takeovers.get(service) == takeover:
                 continue
             if takeover is None:
@@ -48,9 +50,9 @@ class DiskTakeovers:
                 self._table.put(service, msgspec.msgpack.encode(takeover), replaces=replaces)
             self._unreported[service] = takeover
 
-    def retain(self, services: Collection[str]) -> None:
-        """Keep only the takeovers of *services*. Call this when every source and peer is synced."""
-        self.want([(service, None) for service in self._takeovers.keys() - services])
+    def free_unused(self) -> None:
+        """Delete the takeovers that nobody has wanted. Call this when every source and peer is synced."""
+        self.want([(service, None) for service in sorted(self._unclaimed)])
 
     def record(self) -> list[TakeoverChange]:
         """Write the changes to disk, and then return them for derivation.

@@ -8,7 +8,6 @@ times, and no other work waits for the write.
 import asyncio
 import random
 from collections import Counter, deque
-from datetime import UTC, datetime
 from hashlib import sha256
 from typing import Any, NamedTuple
 
@@ -24,6 +23,7 @@ from peerd.kube.resources import EVENT, SERVICE, Resource
 from peerd.limits import EVENTS, EVENTS_PER_OBJECT, EVENTS_WAITING, hit
 from peerd.model.clock import Clock
 from peerd.model.generated import FIELD_MANAGER
+from peerd.model.printable import rfc3339
 from peerd.model.record import Record
 from peerd.model.retry import TokenBucket, retry_wait
 from peerd.status.conditions import shorten
@@ -201,11 +201,11 @@ class Events:
         namespace = event.involved.event_namespace
         tree = await self._client.get(EVENT, namespace, event.name)
         count = 1 if tree is None else int(tree.get("count") or 1)
-        patch = {"count": count + 1, "lastTimestamp": _timestamp(event.time)}
+        patch = {"count": count + 1, "lastTimestamp": rfc3339(event.time)}
         await self._client.merge(EVENT, namespace, event.name, patch, manager=FIELD_MANAGER)
 
     def _manifest(self, event: Event) -> dict[str, Any]:
-        involved, time = event.involved, _timestamp(event.time)
+        involved, time = event.involved, rfc3339(event.time)
         reference = {
             "apiVersion": involved.resource.api_version,
             "kind": involved.resource.kind,
@@ -226,10 +226,6 @@ class Events:
             "reportingComponent": "peerd",
             "reportingInstance": "",
         }
-
-
-def _timestamp(time: float) -> str:
-    return datetime.fromtimestamp(time, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 class EventReason(NamedTuple):

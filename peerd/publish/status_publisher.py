@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from itertools import islice
 from math import inf
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -42,8 +42,6 @@ from peerd.status.probe_noise import without_noise
 from peerd.status.service_conditions import SERVICE_TYPES, export_conditions, service_conditions
 from peerd.status.service_news import Status
 from peerd.status.shared_services import asks_to_share
-
-_T = TypeVar("_T")
 
 _RESOURCES = {resource.kind: resource for resource in (GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_EXPORT)}
 STATUS_KINDS = tuple(_RESOURCES)
@@ -227,7 +225,10 @@ class StatusPublisher:
     ) -> None:
         """Receive the diagnostics of the place *key*. They may concern any kind of object."""
         for diagnostic in previous:
-            _remove(self._diagnostics, diagnostic.object, f"{key} {diagnostic}")
+            of_object = self._diagnostics.get(diagnostic.object, {})
+            of_object.pop(f"{key} {diagnostic}", None)
+            if not of_object:
+                self._diagnostics.pop(diagnostic.object, None)
             self._mark_name(diagnostic.object)
         for diagnostic in current:
             if diagnostic.object.partition("/")[0] in STATUS_KINDS:
@@ -385,14 +386,6 @@ class StatusPublisher:
         kind, _, rest = name.partition("/")
         if kind in self._objects:
             self._mark(kind, ObjectKey.parse(rest))
-
-
-def _remove(tables: dict[str, dict[str, _T]], name: str, key: str) -> None:
-    table = tables.get(name)
-    if table is not None:
-        table.pop(key, None)
-        if not table:
-            del tables[name]
 
 
 def _is_remote(gateway: Gateway) -> bool:

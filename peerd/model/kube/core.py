@@ -218,8 +218,6 @@ class Endpoint(KubeRecord, frozen=True):
     addresses: tuple[str, ...] = ()
     conditions: EndpointConditions = EndpointConditions()
     target_ref: TargetReference | None = None
-    node_name: str = ""
-    zone: str = ""
 
 
 class EndpointPort(KubeRecord, frozen=True):
@@ -228,7 +226,6 @@ class EndpointPort(KubeRecord, frozen=True):
     name: str = ""
     port: int = 0
     protocol: str = "TCP"
-    app_protocol: str = ""
 
     def __post_init__(self) -> None:
         _default_protocol(self)

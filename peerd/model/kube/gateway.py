@@ -38,20 +38,12 @@ class AllowedRoutes(KubeRecord, frozen=True):
     namespaces: RouteNamespaces = RouteNamespaces()
 
 
-class ListenerTls(KubeRecord, frozen=True):
-    """TLS mode and options of a listener."""
-
-    mode: str = ""
-    options: dict[str, str] = {}
-
-
 class Listener(KubeRecord, frozen=True):
     """One port of a Gateway."""
 
     name: str = ""
     port: int = 0
     protocol: str = ""
-    tls: ListenerTls = ListenerTls()
     allowed_routes: AllowedRoutes = AllowedRoutes()
 
 

@@ -18,7 +18,6 @@ class OwnerReference(KubeRecord, frozen=True):
 
     kind: str = ""
     name: str = ""
-    api_version: str = ""
     controller: bool = False
 
 

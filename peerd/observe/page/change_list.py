@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from peerd.limits import PAGE_ROWS
-from peerd.model.printable import some
+from peerd.model.printable import rfc3339, some
 from peerd.observe.page.history import Change
 from peerd.observe.page.markup import Content, Markup, element, name, prose
 from peerd.observe.page.table import Choice, badges, section
@@ -37,7 +37,7 @@ def _item(change: Change, now: float, choice: Choice) -> Markup:
     names = element("small", "for ", name(some(hosts, change.count))) if hosts else ""
     return element(
         "li",
-        element("time", time, datetime=f"{moment:%Y-%m-%dT%H:%M:%SZ}"),
+        element("time", time, datetime=rfc3339(change.time)),
         " ",
         element("span", element("b", cluster), " ", badges(*change.verdicts)),
         " ",

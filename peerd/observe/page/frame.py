@@ -3,11 +3,11 @@
 from base64 import b64encode
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from hashlib import sha256
 from urllib.parse import quote
 
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.printable import moment
 from peerd.observe.debug import Snapshot
 from peerd.observe.page.change_list import draw_changes
 from peerd.observe.page.history import Change
@@ -63,7 +63,9 @@ def document(
         script(SCRIPT, REFRESH_SECONDS) if choice.refresh else "",
     )
     back = element("p", element("a", "← Cluster ", name(snapshot.cluster), href=choice.view()))
-    unanswered = f"peerd does not answer. What follows is as of {_taken(snapshot)}, and may be out of date."
+    unanswered = (
+        f"peerd does not answer. What follows is as of {moment(snapshot.taken_at)}, and may be out of date."
+    )
     body = element(
         "body",
         element("a", "Skip to the content", href="#main", class_="skip"),
@@ -101,10 +103,6 @@ def not_found(facts: Facts, choice: Choice, kind: str, title: str) -> bytes:
     )
 
 
-def _taken(snapshot: Snapshot) -> str:
-    return f"{datetime.fromtimestamp(snapshot.taken_at, UTC):%Y-%m-%d %H:%M:%S} UTC"
-
-
 def _footer(snapshot: Snapshot, choice: Choice) -> Markup:
     if choice.refresh:
         refresh = element("a", "Stop refreshing", href=choice.link(refresh="off"))
@@ -115,6 +113,6 @@ def _footer(snapshot: Snapshot, choice: Choice) -> Markup:
         data += [" ", element("a", view, href=f"/debug/{view}")]
     return element(
         "footer",
-        element("p", f"As of {_taken(snapshot)}, from this replica. ", refresh),
+        element("p", f"As of {moment(snapshot.taken_at)}, from this replica. ", refresh),
         element("p", "The same as JSON:", *data),
     )

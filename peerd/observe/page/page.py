@@ -51,14 +51,14 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
         tables.problems(snapshot, snapshot.diagnostics),
     )
     own = tuple(cluster_verdicts(snapshot, clusters))
-    calls = [tables.calls(snapshot, choice)] if snapshot.troubles else []
+    calls = tables.calls(snapshot, choice)
     return document(
         snapshot,
         choice,
         ("Cluster", snapshot.cluster),
-        _summary(snapshot, own, shown),
+        _summary(snapshot, own, shown, calls.levels),
         _tools(choice, shown),
-        *(draw(table, choice) for table in calls),
+        draw(calls, choice) if calls.rows else "",
         _cluster(snapshot, own, _picture(snapshot, clusters, counted.flows)),
         *(draw(table, choice) for table in shown),
         draw_changes(facts.changes, snapshot.taken_at, choice),
@@ -78,15 +78,15 @@ def _about_calls(snapshot: Snapshot) -> str:
 
 
 def _summary(
-    snapshot: Snapshot, own: Iterable[tuple[str, Diagnostic]], shown: Sequence[Table]
+    snapshot: Snapshot,
+    own: Iterable[tuple[str, Diagnostic]],
+    shown: Sequence[Table],
+    of_calls: Iterable[Level],
 ) -> tuple[Level, Markup]:
     """Return the worst level, and sentences with links to each faulty peer and to all else of that level."""
     cluster = max(verdict.severity for _, verdict in own)
     levels = [table.levels for table in shown]
-    failures = (
-        verdicts.calls(to).severity for to in {to.state: to for to in snapshot.troubles.values()}.values()
-    )
-    level = max((cluster, Level.OK, *failures, *chain.from_iterable(levels)))
+    level = max((cluster, Level.OK, *of_calls, *chain.from_iterable(levels)))
     if level is Level.OK:
         counts = [_amount(table, each.total()) for table, each in zip(shown[:3], levels, strict=False)]
         return level, join(f"All is well: {', '.join(counts[:-1])} and {counts[-1]}.")

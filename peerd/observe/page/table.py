@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from functools import partial
 from operator import attrgetter
 from typing import Any, NamedTuple
@@ -11,6 +10,7 @@ from urllib.parse import urlencode
 
 from peerd.limits import PAGE_ROWS
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.printable import moment, rfc3339
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose
 
 _SIGNS = {Level.ERROR: "✕", Level.WARNING: "!", Level.UNKNOWN: "?", Level.OK: "✓", Level.INFO: "–"}
@@ -136,10 +136,7 @@ def age(then: float, now: float) -> Markup:
         return element("span", "never")
     seconds = max(0, int(now - then))
     text = next((f"{seconds // size} {unit}" for size, unit in _UNITS if seconds >= 2 * size), f"{seconds} s")
-    moment = datetime.fromtimestamp(then, UTC)
-    return element(
-        "time", text, datetime=f"{moment:%Y-%m-%dT%H:%M:%SZ}", title=f"{moment:%Y-%m-%d %H:%M:%S} UTC"
-    )
+    return element("time", text, datetime=rfc3339(then), title=moment(then))
 
 
 def size(count: float) -> str:

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from peerd.limits import RENEWED_NAMES
 from peerd.model.federation import RECONNECT_PARTS, FederatedService
-from peerd.model.work_budget import Work, WorkBudget
+from peerd.model.work_budget import WorkBudget
 from peerd.peering.core.steady import ExportChange
 
 _STEP_SECONDS = 2.0
@@ -84,7 +84,7 @@ class ReconnectCounts(Generic[_Key]):
         self, budget: WorkBudget, links: Callable[[_Key], Collection[str]] = lambda _key: ()
     ) -> None:
         self._links: Callable[[_Key], Collection[str]] = links
-        self._budget, self._work = budget, Work(RENEWED_NAMES)
+        self._budget = budget
         self._counts: dict[_Key, _Reconnect] = {}
         self._stored: frozenset[_Key] = frozenset()
         self._asked_at = -inf  # when the budget last left some reconnects waiting
@@ -142,7 +142,7 @@ class ReconnectCounts(Generic[_Key]):
                 (stepped if is_free else waiting).append(key)
             elif due == inf and not reconnect.parts and now >= reconnect.stepped + _TURN_SECONDS:
                 del self._counts[key]
-        granted = self._budget.choose(self._work, {key: self._links(key) for key in waiting}, now)
+        granted = self._budget.choose(RENEWED_NAMES, {key: self._links(key) for key in waiting}, now)
         self._asked_at = now if len(granted) < len(waiting) else -inf
         stepped += granted
         for key in stepped:

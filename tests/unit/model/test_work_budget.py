@@ -5,9 +5,9 @@ from collections import Counter
 import pytest
 
 from peerd.limits import RENEWED_NAMES, RETURNING_NAMES, SLOW_PROBES_S, hits
-from peerd.model.work_budget import Work, WorkBudget
+from peerd.model.work_budget import WorkBudget
 
-RETURNS, RECONNECTS = map(Work, (RETURNING_NAMES, RENEWED_NAMES))
+RETURNS, RECONNECTS = RETURNING_NAMES, RENEWED_NAMES
 WEST_IS_SLOW = frozenset({"west"})
 
 
