@@ -7,7 +7,6 @@ subclass that adds its own, and peerd/modes.py chooses between them.
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from peerd.derive.attachments.protections import Protections
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
@@ -49,7 +48,7 @@ from peerd.derive.names.segments import Segments
 from peerd.derive.network.closed_pods import ClosedPods
 from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.policy.policies import Policies
-from peerd.derive.policy.unlisted_domains import UnlistedDomains
+from peerd.derive.policy.unlisted_domains import unlisted_domains
 from peerd.derive.problems import fault
 from peerd.derive.typos import without_copies
 from peerd.derive.workloads.endpoints import Endpoints
@@ -87,12 +86,10 @@ _AFTER_LAST_STEP = frozenset({"generated", "federation", "obstacles", "call_shar
 class World:
     """Incremental derivation: `apply` changes, `work` until done, `commit` a revision.
 
-        world.apply(changes)
-        while not world.work(should_yield):
-            ...  # let others run
-        commit = world.commit()
-
-    `transformations` counts all calls of derivation functions since the start.
+    world.apply(changes)
+    while not world.work(should_yield):
+        ...  # let others run
+    commit = world.commit()
     """
 
     served_names: ServedNames
@@ -109,7 +106,7 @@ class World:
         self._departures = Departures(self.engine, given, self._exports)
         self._hop = self._offer_hop(given)
         self.waiting = self.global_services.accepted.waiting
-        self.in_other_segments = in_other_segments(self.engine, given, self._segments).values
+        self.in_other_segments = in_other_segments(self.engine, given).values
         self._commit_as("takeovers", self.global_services.takeovers)
         self._report(*Unserved(self.engine, given).diagnostics)
         self.engine.submit([(self.mesh.anchor, ONLY, "mesh")])
@@ -169,7 +166,7 @@ class World:
             allocations=inputs.allocations,
             claims=claims,
         )
-        self.hostnames = hostnames = Hostnames(engine, given.services, entries)
+        hostnames = Hostnames(engine, given.services, entries)
         allocations = Allocations(engine, inputs.allocations, self.own_addresses, settings.system_namespace)
         self.global_services = names = GlobalServices(
             engine,
@@ -180,11 +177,11 @@ class World:
             gateways=self.gateways,
             admissions=self._trust.admissions,
             allocations=allocations.table,
-            protections=Protections(engine, given, hostnames),
         )
         self._report(entries.diagnostics, hostnames.diagnostics, allocations.diagnostics, *names.diagnostics)
         return GivenNames(
             **vars(given),
+            segments=self._segments,
             claims=claims,
             entries=entries,
             hostnames=hostnames,
@@ -196,7 +193,7 @@ class World:
     def _derive_workloads(self, given: GivenNames) -> GivenWorkloads:
         engine, inputs = self.engine, self.inputs
         nodes = NodePorts(engine, given.settings, inputs.node_addresses, inputs.pods)
-        info = OwnPeerInfo(engine, given, segments=self._segments, nodes=nodes)
+        info = OwnPeerInfo(engine, given, nodes)
         self._info_changes = engine.output(info.table)
         policies = Policies(engine, given, given.hostnames.table, links=self.gateways.remote)
         outside = RemoteMachines(engine, given, info=info.table)
@@ -208,8 +205,7 @@ class World:
             engine, given, gateways=info.gateways, entries=entries.written, slices=slices.written
         )
         workloads = (self.pods.wire, self.pods.copies, *ownership.workloads)
-        unlisted = UnlistedDomains(engine, given, peers=given.peers.table, info=info.table)
-        self._commit_as("policies", policies.wire, unlisted.rule)
+        self._commit_as("policies", policies.wire, unlisted_domains(engine, given, info.table))
         self._report(info.diagnostics, *policies.diagnostics)
         self._report(slices.diagnostics, entries.diagnostics)
         return GivenWorkloads(
@@ -296,7 +292,7 @@ class World:
 
     def _compare_policies(self, offers: Exports) -> Differences:
         engine, given, tables = self.engine, self.given, self._tables
-        digests = Digests(engine, given, pods=self._pod_policies, summaries=tables.exports)
+        digests = Digests(engine, given, self._pod_policies)
         self._commit_as("exports", digests.add_to(engine, offers) if given.settings.sends_digests else offers)
         return Differences(engine, given, self._pod_policies.groups, digests, tables.exports)
 
@@ -328,10 +324,6 @@ class World:
 
     def _encoding(self, _key: str) -> Encoding:
         return Encoding()
-
-    @property
-    def transformations(self) -> int:
-        return self.engine.runs
 
     @property
     def idle(self) -> bool:

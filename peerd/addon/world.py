@@ -46,7 +46,7 @@ class AddonWorld(World):
         differences = self._compare_policies(
             past.add_to(engine, offers) if settings.sends_digests else offers
         )
-        entries = IstiodServiceEntries(engine, given, self._segments, tables, weights.plans)
+        entries = IstiodServiceEntries(engine, given, tables, weights.plans)
         generation = Generation(engine, given, tables, entries, self.flat)
         self._assignments = generation.assignments.values
         self._commit_objects(*generation.tables)

@@ -2,12 +2,15 @@
 
 from dataclasses import dataclass
 
+from peerd.derive.incremental.engine import Context
 from peerd.derive.inputs import Inputs
 from peerd.derive.local.address_rights import AddressRights
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
-from peerd.derive.local.services import Services
+from peerd.derive.local.services import SERVICE, ServiceInfo, Services
 from peerd.derive.local.waypoints import Waypoints
+from peerd.model.key import Metadata
+from peerd.model.kube.meta import ObjectMeta
 from peerd.model.mesh import Settings
 
 
@@ -22,3 +25,15 @@ class Given:
     services: Services
     own_addresses: OwnAddresses
     rights: AddressRights
+
+    def metadata_of(self, ctx: Context, info: ServiceInfo) -> ObjectMeta | None:
+        """Return the metadata of the Service or ServiceEntry behind *info*."""
+        inputs, key = self.inputs, str(info.object)
+        own = (
+            ctx.get(inputs.services, key) if info.source == SERVICE else ctx.get(inputs.service_entries, key)
+        )
+        return None if own is None else own.metadata
+
+    def with_namespace(self, ctx: Context, info: ServiceInfo) -> tuple[Metadata | None, Metadata | None]:
+        """Return that metadata and the Namespace's, in the order in which their annotations count."""
+        return self.metadata_of(ctx, info), ctx.get(self.inputs.namespaces, info.object.namespace)

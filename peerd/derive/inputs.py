@@ -185,62 +185,47 @@ class Inputs:
                 yield self.imports, (shared(str(change.peer)), change.name), change.service
             elif isinstance(change, ImportedWorkloadChange):
                 yield self.imported_workloads, (shared(str(change.peer)), change.uid), change.workload
-            elif isinstance(change, TakeoverChange):
-                yield self.takeovers, change.service, change.takeover
-            elif isinstance(change, IstiodChange):
-                yield self.istiod, ONLY, change.flags
-            elif isinstance(change, TrustChange | RenewalChange | LinkedChange):
-                yield from self._cas(change)
-            elif isinstance(change, AllocationChange):
-                yield from self._allocation(change.host, change.allocation)
             else:
-                yield from self._paths(change)
+                yield from self._other(change)
 
-    def _cas(self, change: TrustChange | RenewalChange | LinkedChange) -> Iterator[_Put]:
-        if isinstance(change, RenewalChange):
-            yield self.renewed, change.pin, change.issuers
-        elif isinstance(change, LinkedChange):
-            yield self.linked, ONLY, change.linked
-        else:
-            yield self.trust, ONLY, change.trust
-            yield self.own_issuer, ONLY, change.issuer
-            yield self.has_revocations, ONLY, change.has_revocations or None
-
-    def _paths(
-        self,
-        change: PeerChange
-        | GatewayHistoryChange
-        | ProbeChange
-        | FailedTunnelsChange
-        | MirrorSyncChange
-        | PortOverrideChange
-        | ReconnectChange
-        | WrittenWeightChange
-        | RefusedWeightsChange
-        | RolloutChange,
-    ) -> Iterator[_Put]:
-        if isinstance(change, MirrorSyncChange):
-            yield self.taken, ONLY, change.taken
-        elif isinstance(change, PortOverrideChange):
-            yield self.port_override, ONLY, change.override
-        elif isinstance(change, WrittenWeightChange):
-            yield self.written_weights, change.key, None if change.weight is None else change
-        elif isinstance(change, RefusedWeightsChange):
-            yield self.refused_weights, change.service, change if change.reason else None
-        elif isinstance(change, ReconnectChange):
-            yield self.renewed_parts, change.key, change.parts or None
-        elif isinstance(change, RolloutChange):
-            yield self.rollouts, change.key, change.rollout
-        elif isinstance(change, PeerChange):
-            yield self.views, str(change.peer), change.view
-        elif isinstance(change, GatewayHistoryChange):
-            yield self.histories, str(change.peer), change.history
-        elif isinstance(change, ProbeChange):
-            yield self.probes, str(change.peer), change.probed
-        else:
-            yield self.reads_gateways, ONLY, change.reading
-            for host in sorted(change.hosts | self.failed_hosts.values.keys()):
-                yield self.failed_hosts, host, host in change.hosts or None
+    def _other(self, change: Change) -> Iterator[_Put]:  # noqa: PLR0912 (one for each kind of change)
+        match change:
+            case AllocationChange():
+                yield from self._allocation(change.host, change.allocation)
+            case TakeoverChange():
+                yield self.takeovers, change.service, change.takeover
+            case IstiodChange():
+                yield self.istiod, ONLY, change.flags
+            case RenewalChange():
+                yield self.renewed, change.pin, change.issuers
+            case LinkedChange():
+                yield self.linked, ONLY, change.linked
+            case TrustChange():
+                yield self.trust, ONLY, change.trust
+                yield self.own_issuer, ONLY, change.issuer
+                yield self.has_revocations, ONLY, change.has_revocations or None
+            case MirrorSyncChange():
+                yield self.taken, ONLY, change.taken
+            case PortOverrideChange():
+                yield self.port_override, ONLY, change.override
+            case WrittenWeightChange():
+                yield self.written_weights, change.key, None if change.weight is None else change
+            case RefusedWeightsChange():
+                yield self.refused_weights, change.service, change if change.reason else None
+            case ReconnectChange():
+                yield self.renewed_parts, change.key, change.parts or None
+            case RolloutChange():
+                yield self.rollouts, change.key, change.rollout
+            case PeerChange():
+                yield self.views, str(change.peer), change.view
+            case GatewayHistoryChange():
+                yield self.histories, str(change.peer), change.history
+            case ProbeChange():
+                yield self.probes, str(change.peer), change.probed
+            case FailedTunnelsChange():
+                yield self.reads_gateways, ONLY, change.reading
+                for host in sorted(change.hosts | self.failed_hosts.values.keys()):
+                    yield self.failed_hosts, host, host in change.hosts or None
 
     def _pod(self, key: ObjectKey, pod: KubeObject | None) -> tuple[_Put, ...]:
         uid = pod_uid(self._settings.cluster_id, key.namespace, key.name)

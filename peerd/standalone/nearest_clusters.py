@@ -49,13 +49,8 @@ class NearestClusters:
         tables: RoutingTables,
         call_shares: SharesByName,
     ) -> None:
-        self._given, self._names, self._tables, self._unusual = (
-            given,
-            given.global_services,
-            tables,
-            call_shares,
-        )
-        names = self._names
+        self._given, self._tables, self._unusual = given, tables, call_shares
+        self._names = names = given.global_services
         localities = engine.distinct("localities of nodes", (given.inputs.localities,), lambda each: [each])
         self._callers = engine.index("localities of callers", localities, lambda _key, _each: (ONLY,))
         self._imports = engine.view("places of imports", names.imports, _has_same_offer)

@@ -68,9 +68,8 @@ def shares_of_all_ports(by_port: Sequence[PortShares]) -> dict[str, CallShare]:
     call_shares = dict(main.call_shares)
     for link, usual in main.call_shares.items():
         own = [(ports, to.call_shares[link]) for ports, to in by_port if link in to.call_shares]
-        own = (
-            own[1:] if len(own) > 1 and link not in main.parts and usual.share else own
-        )  # it lacks the main port
+        if len(own) > 1 and link not in main.parts and usual.share:  # it lacks the main port
+            own = own[1:]
         called = [(ports, call_share) for ports, call_share in own if call_share.is_called]
         call_shares[link] = first = own[0][1]
         if called and len(called) < len(own):

@@ -33,7 +33,7 @@ class StandaloneWorld(World):
         self._report_shares(tables)
         if settings.mode.writes_objects:
             placement = EntryPlacements(engine, given, self._exports.outside.table)
-            self._commit_objects(RecordingEntries(engine, given, self._segments, placement).table)
+            self._commit_objects(RecordingEntries(engine, given, placement).table)
         self._commit_as("gateway_endpoints", self._configure_gateways().endpoints)
 
     def _report_shares(self, tables: ZtunnelTables) -> None:

@@ -2,17 +2,16 @@
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.segments import Segments
 from peerd.model.federation import RemotePeer
 
 
-def in_other_segments(engine: Engine, given: GivenNames, segments: Segments) -> Collection[str, str]:
+def in_other_segments(engine: Engine, given: GivenNames) -> Collection[str, str]:
     """Return the id of each such cluster, under the key of its link."""
     views = given.inputs.views
 
     def cluster(ctx: Context, _key: str, remote: RemotePeer) -> str | None:
         view = ctx.same(views)
-        if view is None or view.info is None or view.info.segment == segments.of(ctx).name:
+        if view is None or view.info is None or view.info.segment == given.segments.of(ctx).name:
             return None
         return remote.cluster or view.info.cluster
 

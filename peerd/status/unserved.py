@@ -18,7 +18,7 @@ from peerd.model.generated import GENERATED_PREFIX
 from peerd.model.kube.attached import ALL_UNREADABLE, Attached, can_refuse
 from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS, Gateway
 from peerd.model.kube.istio import AuthorizationPolicy
-from peerd.model.kube.meta import KubeObject, TargetReference
+from peerd.model.kube.meta import TargetReference
 from peerd.model.problems.unserved import UnservedProblem
 
 _ISTIOS_CLASSES = ("istio", "istio-waypoint", "istio-east-west")  # istiod makes these GatewayClasses itself
@@ -48,7 +48,7 @@ class Unserved:
             self._lacks_other_waypoint if self._given.settings.lacks_istiod else self._is_shared_and_open
         )
         targets = [f"{each.kind} {each.name}" for each in references if is_open(ctx, each, namespace)]
-        if not targets or not self._is_ours(ctx, policy):
+        if not targets or not self._given.mesh.is_ours(ctx, policy.metadata):
             return {}
         where = name_of("AuthorizationPolicy", policy)
         return keyed([UnservedProblem.PolicyWithoutProxy(where, "spec.targetRefs", some_of(targets))])
@@ -102,7 +102,7 @@ class Unserved:
 
     def _gateway(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
         name = gateway.spec.gateway_class_name
-        if not self._needs_istiod(ctx, name) or not self._is_ours(ctx, gateway):
+        if not self._needs_istiod(ctx, name) or not self._given.mesh.is_ours(ctx, gateway.metadata):
             return {}
         return keyed(
             [UnservedProblem.GatewayNotServed(name_of(GATEWAY, gateway), "spec.gatewayClassName", name)]
@@ -110,7 +110,7 @@ class Unserved:
 
     def _attached(self, ctx: Context, key: str, obj: Attached) -> dict[str, Diagnostic]:
         kind = key.partition("/")[0]
-        if key == f"{kind}/{ALL_UNREADABLE}" or not self._is_ours(ctx, obj):
+        if key == f"{kind}/{ALL_UNREADABLE}" or not self._given.mesh.is_ours(ctx, obj.metadata):
             return {}  # a kind that may not be read is reported as a missing permission
         if kind.endswith("Route"):
             parents = some_of(self._unserved_parents(ctx, obj))
@@ -137,6 +137,3 @@ class Unserved:
                     self._is_other_waypoint(ctx, str(to)) for info in services for to in info.waypoints
                 ):
                     yield f"{kind} {namespace}/{parent['name']}"
-
-    def _is_ours(self, ctx: Context, obj: KubeObject) -> bool:
-        return self._given.policies.is_ours(ctx, obj.metadata.namespace, obj.metadata.labels)

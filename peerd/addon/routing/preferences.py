@@ -21,7 +21,7 @@ class IstiodPreferences(Preferences):
     def __init__(self, engine: Engine, given: GivenNames, exports: Summaries, mixed: MixedNames) -> None:
         super().__init__(engine, given)
         self._mixed, self._exports = mixed, exports
-        self._hostnames, self._namespaces = given.hostnames.table, given.inputs.namespaces
+        self._given, self._hostnames = given, given.hostnames.table
 
     def locator(self, ctx: Context, name: GlobalName) -> Locator:
         info = ctx.get(self._hostnames, name.key)
@@ -32,8 +32,7 @@ class IstiodPreferences(Preferences):
 
     def annotated(self, ctx: Context, own: ServiceInfo) -> str:
         """Return the traffic distribution in the annotation of a local Service, or else of its Namespace."""
-        namespace = ctx.get(self._namespaces, own.object.namespace)
-        return DISTRIBUTION.read(self._names.protections.metadata_of(ctx, own), namespace)
+        return DISTRIBUTION.read(*self._given.with_namespace(ctx, own))
 
     def _default(self, ctx: Context, own: ServiceInfo) -> str:
         """Return PreferNetwork for a takeover by solo.io labels alone, as in mode standalone (D26)."""

@@ -15,7 +15,6 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.segments import Segments
 from peerd.derive.objects.placement import EntryPlacement
 from peerd.derive.objects.service_entries import (
     HTTP_PROTOCOLS,
@@ -45,14 +44,13 @@ class IstiodServiceEntries(GlobalServiceEntries):
         self,
         engine: Engine,
         given: GivenWorkloads,
-        segments: Segments,
         tables: IstiodTables,
         weighted: Collection[str, SteeringPlan],
     ) -> None:
         self._mixed, self._weighted = tables.mixed, weighted
         self._keeps_own_ports = given.kinds.keeps_own_ports
         self.pod_selectors = PodSelectors(engine, given)
-        super().__init__(engine, given, segments, tables.placement, self.pod_selectors.table)
+        super().__init__(engine, given, tables.placement, self.pod_selectors.table)
         self.diagnostics = engine.derive_many("generated diagnostics", self._groups, self._check_entries)
 
     def _service_entry(

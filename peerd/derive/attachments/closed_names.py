@@ -56,7 +56,7 @@ def closed_service(service: Service) -> Service:
 
 
 class ClosedNames:
-    """`names` has each closed `<namespace>/<host>`, and `local` only the ordinary ones."""
+    """`names` has each closed `<namespace>/<host>`."""
 
     def __init__(
         self,
@@ -231,14 +231,7 @@ def _is_covered(policy: EnvoyPolicy, groups: Sequence[PolicyGroup]) -> bool:
 
 def _contains(listed: Condition, block: str) -> bool:
     inner = ip_network(block)
-    for value in listed.values:
-        try:
-            outer = ip_network(value, strict=False)
-        except ValueError:
-            continue
-        if inner[0] in outer and inner[-1] in outer:
-            return True
-    return False
+    return any(inner[0] in outer and inner[-1] in outer for outer in listed.blocks())
 
 
 def _resource_names(_ctx: Context, key: str, closure: Closure) -> dict[str, bool]:

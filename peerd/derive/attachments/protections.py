@@ -10,18 +10,16 @@ from peerd.derive.attachments.envoy_policies import EnvoyPolicies, PolicyGroup, 
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.service_entries import Hostnames
-from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
-from peerd.derive.names.generated_names import service_entry_name
+from peerd.derive.local.services import ServiceInfo
 from peerd.derive.policy.conditions import Condition
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.derive.policy.several_uris import whole_principals
-from peerd.derive.policy.targets import Place
+from peerd.derive.policy.targets import entry_target
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.limits import STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import POLICY_GAPS
-from peerd.model.kube.meta import ObjectMeta
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.protection import UNPROTECTED, Enforcement, Protection
 from peerd.model.record import Record
@@ -45,7 +43,7 @@ class Protections:
     """`table` is keyed like `hostnames.table`. Only the Envoys of an istiod misread placeholders."""
 
     def __init__(self, engine: Engine, given: Given, hostnames: Hostnames) -> None:
-        self._inputs = given.inputs
+        self._given = given
         self._mesh = given.mesh
         self._settings = given.settings
         self._hostnames = hostnames
@@ -56,16 +54,8 @@ class Protections:
         """Return a record for each host of the object behind *info*. A ServiceEntry may have several."""
         return ctx.find(self._hostnames.by_object, (info.source, str(info.object))) or (info,)
 
-    def metadata_of(self, ctx: Context, info: ServiceInfo) -> ObjectMeta | None:
-        inputs, key = self._inputs, str(info.object)
-        own = (
-            ctx.get(inputs.services, key) if info.source == SERVICE else ctx.get(inputs.service_entries, key)
-        )
-        return None if own is None else own.metadata
-
     def allows_gaps(self, ctx: Context, info: ServiceInfo) -> bool:
-        namespace = ctx.get(self._inputs.namespaces, info.object.namespace)
-        return POLICY_GAPS.read(self.metadata_of(ctx, info), namespace) == "allow"
+        return POLICY_GAPS.read(*self._given.with_namespace(ctx, info)) == "allow"
 
     def enforcement(self, ctx: Context, info: ServiceInfo) -> Enforcement:
         """Return what the policies at a service's waypoint do with a request."""
@@ -99,10 +89,8 @@ class Protections:
         self, ctx: Context, info: ServiceInfo, policies: EnvoyPolicies | None = None
     ) -> tuple[list[PolicyGroup], ...]:
         """Return the policies at a waypoint: for every name, for the ordinary one, and for the global one."""
-        namespace, name = info.object.namespace, info.object.name
-        entry = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
         policies = policies or self.policies
-        of_entry = policies.at(ctx, entry) if info.service.has_waypoint else []
+        of_entry = policies.at(ctx, entry_target(info.object)) if info.service.has_waypoint else []
         return *policies.of_service(ctx, info), of_entry
 
     def misjudged(self, info: ServiceInfo, groups: list[PolicyGroup]) -> list[tuple[set[int], Diagnostic]]:

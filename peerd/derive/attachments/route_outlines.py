@@ -98,7 +98,7 @@ class OutlineBuilder:
                 yield _Object(each.kind, found.metadata.namespace, found.spec, sorted(parents))
 
     def _settings(self) -> int:
-        """Digest the DestinationRules as they are written, which is how peerd 0.9 compares them."""
+        """Digest the DestinationRules as they are written. To a peer, 0 says that none has an effect."""
         rules = [
             (host, each, destination_effect(each.spec))
             for host, objects in self._objects.items()

@@ -12,11 +12,10 @@ from peerd.derive.attachments.routes import DESTINATION_RULE, TrafficObject, rea
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, service_of_host
-from peerd.derive.names.generated_names import service_entry_name
+from peerd.derive.local.services import ServiceInfo, service_of_host
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.policy.targets import Place, entry_reference, host_targets
+from peerd.derive.policy.targets import Place, entry_reference, entry_target, host_targets
 from peerd.derive.problems import some_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.attached import Attached, can_refuse
@@ -88,10 +87,9 @@ class TrafficObjects:
 
     def _written(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
         """Return the objects that name *host*, also the DestinationRules that others replace."""
-        namespace, name = info.object.namespace, info.object.name
-        own = Place(info.source, namespace, name)
+        own = Place(info.source, info.object.namespace, info.object.name)
         if host != info.service.hostname:
-            own = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
+            own = entry_target(info.object)
         namespaces = self._owners(ctx, info)
         targets = (own, *(target for each in namespaces for target in host_targets(host, each)))
         return list(dict.fromkeys(each for target in targets for each in ctx.find(self._by_target, target)))
@@ -228,5 +226,5 @@ def _hosts_of_subsets(_key: str, route: TrafficObject) -> list[str]:
 def _change(field: str, info: ServiceInfo, host: str) -> str:
     if field == "spec.host":
         return f"make a copy with spec.host: {host}"
-    entry = entry_reference(service_entry_name(info.object.namespace, info.object.name))
+    entry = entry_reference(entry_target(info.object).name)
     return f"add to {field}: {host if field == 'spec.hosts' else entry}"

@@ -11,7 +11,7 @@ owner's gateway refuses only its waypoint. The owner announces that (foreign_way
 policy comes first, and all Envoys stay away.
 """
 
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable
 
 from msgspec.structs import replace
 
@@ -172,8 +172,6 @@ class WaypointPairs:
         guarded, told = ctx.get(self.table, key), self._in_our_spelling(ctx, key, theirs.protection)
         own = None if guarded is None else guarded.enforcement
         infos = {each.enforcement.service: each.info for each in parents}
-        if theirs.waypoint and theirs.protection.enforcement is None:
-            told = replace(told, route_parents=tuple(self._of_older_owner(ctx, link, parents)))
 
         def exported(service: int) -> Enforcement | None:
             other = ctx.get(self._inputs.imports, (link, str(infos[service].object)))
@@ -293,17 +291,14 @@ class WaypointPairs:
         return self._mark_foreign(ctx, scoped.info.key, self._leading_to(ctx, scoped.hosts))
 
     def _leading_to(self, ctx: Context, hosts: tuple[str, ...]) -> list[GuardedService]:
-        """Return our services whose routes lead to one of *hosts*."""
+        """Return our services whose routes lead to one of *hosts*. Only an istiod applies routes."""
         names = sorted({*map(_short_name, hosts)}) if self._settings.mode.has_istiod else ()
         found = {each.info.key: each for name in names for each in ctx.find(self._by_backend, name)}
         return [found[key] for key in sorted(found) if not set(hosts).isdisjoint(found[key].backends)]
 
     def _mark_foreign(self, ctx: Context, key: str, parents: list[GuardedService]) -> list[GuardedService]:
-        """Mark the foreign *parents* of the hostname *key*, and put them last.
-
-        Only in mode addon can a gateway refuse single waypoints.
-        """
-        if not parents or not self._settings.mode.has_istiod:
+        """Mark the foreign *parents* of the hostname *key*, and put them last."""
+        if not parents:
             return parents
         backend, own, foreign = ctx.get(self.table, key), [], []
         shared = set(() if backend is None else backend.identities)
@@ -327,21 +322,6 @@ class WaypointPairs:
                 told = self._in_our_spelling(ctx, parent.info.key, other.protection)
                 if told.traffic_digests[:1] != (0,):
                     yield replace(told.enforced, service=parent.enforcement.service)
-
-    def _of_older_owner(
-        self, ctx: Context, link: str, parents: list[GuardedService]
-    ) -> Iterator[Enforcement]:
-        """Assume that a peer which tells no route parents has ours, unless its other summaries disprove that.
-
-        Otherwise equal clusters would lose their requests in the middle of an upgrade. Nothing is assumed
-        of a foreign parent, because any namespace can make one.
-        """
-        guessed = {each.service: each for each in self._of_older_peer(ctx, link, parents)}
-        for parent in (each for each in parents if not each.enforcement.foreign_waypoints):
-            ours, theirs = parent.enforcement, guessed.get(parent.enforcement.service)
-            is_shared = ctx.get(self._inputs.imports, (link, str(parent.info.object))) is not None
-            if not is_shared or (theirs is not None and ours.replaces(theirs)):
-                yield Enforcement(service=ours.service)
 
     def _in_our_spelling(self, ctx: Context, key: str, told: Protection) -> Protection:
         """Give a peer's policies our digest if their text is equal. Releases differ in the other digest."""

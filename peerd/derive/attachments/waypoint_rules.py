@@ -4,6 +4,8 @@ A caller's waypoint can apply its own in place of the owner's (past_waypoints.py
 they differ only in how they share out or deliver requests (peerd/model/route_outline.py).
 """
 
+from collections.abc import Iterator
+
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.incremental.engine import Context
@@ -45,25 +47,22 @@ class WaypointRules:
 
         None can hash over our Pods, because it sees only our gateway.
         """
-        replaced = _replaced(caller.outline, self.outline, self._ports)
         return [
             each
-            for group, digest, is_replaced in zip(self._groups, self.digests, replaced, strict=True)
-            for host, each in group
-            if not (is_replaced or digest in caller.traffic_digests)
-            or (each.is_sticky and host in self._sticky_hosts)
-            or each.delegates
+            for host, each, is_lacking in self._compared_with(caller)
+            if is_lacking or (each.is_sticky and host in self._sticky_hosts)
         ]
 
     def differ_from(self, caller: Protection) -> bool:
         """Return whether a peer's waypoint may lack something of ours that refuses or changes requests."""
-        return any(
-            each.delegates or not (is_replaced or digest in caller.traffic_digests)
-            for group, digest, is_replaced in zip(
-                self._groups, self.digests, _replaced(caller.outline, self.outline, self._ports), strict=True
-            )
-            for _, each in group
-        )
+        return any(is_lacking for _, _, is_lacking in self._compared_with(caller))
+
+    def _compared_with(self, caller: Protection) -> Iterator[tuple[str, TrafficObject, bool]]:
+        """Yield each of our objects with its host, and whether a peer's waypoint may lack its effect."""
+        replaced = _replaced(caller.outline, self.outline, self._ports)
+        for group, digest, is_replaced in zip(self._groups, self.digests, replaced, strict=True):
+            differs = not (is_replaced or digest in caller.traffic_digests)
+            yield from ((host, each, differs or bool(each.delegates)) for host, each in group)
 
     def replace_routes_of(self, owner: FederatedService) -> bool:
         """Return whether our routes can apply in place of a peer's, as far as it has told them."""

@@ -8,12 +8,14 @@ from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.imports.peers import Peers
 from peerd.derive.local.claims import Claims
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
+from peerd.derive.names.segments import Segments
 
 
 @dataclass(frozen=True)
 class GivenNames(Given):
-    """Adds the ordinary names, the peers and their gateways, and the global names."""
+    """Adds the segment, the ordinary names, the peers and their gateways, and the global names."""
 
+    segments: Segments
     claims: Claims
     entries: ServiceEntries
     hostnames: Hostnames

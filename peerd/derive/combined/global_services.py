@@ -52,7 +52,7 @@ from peerd.derive.names.scoped_services import ScopedService, ScopedServices
 from peerd.derive.names.segments import Segments
 from peerd.derive.names.service_exports import ServiceExports
 from peerd.derive.problems import keyed
-from peerd.model.address import Mode, ServicePorts
+from peerd.model.address import GatewayAddress, Mode, NamespacedHostname, ServicePorts
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation
@@ -86,7 +86,6 @@ class GlobalServices:
         gateways: NetworkGateways,
         admissions: Collection[str, Admission],
         allocations: Collection[str, Allocation],
-        protections: Protections,
     ) -> None:
         self._is_addon = given.settings.mode.has_istiod
         self._settings = given.settings
@@ -97,7 +96,7 @@ class GlobalServices:
         self.per_pod = PerPodNames(engine, given, entries=entries.admitted, scoped=scoped.table)
         # By `<namespace>/<name>` of the service.
         self.scoped = engine.union("scoped services and per-Pod names", scoped.table, self.per_pod.scoped)
-        self.protections = protections
+        self.protections = protections = Protections(engine, given, hostnames)
         self.traffic = TrafficObjects(engine, given, scoped=scoped.table)
         self.closed = ClosedNames(engine, protections, self.traffic, scoped.table, self.per_pod.table)
         self.routed = RoutedNames(engine, given.settings.mode, self.traffic, scoped.table)
@@ -146,7 +145,6 @@ class GlobalServices:
             engine,
             given,
             self.pairs,
-            protections=protections,
             traffic=self.traffic,
             scoped=scoped.table,
             imports=self.guarded_by_service,
@@ -250,6 +248,14 @@ class GlobalServices:
         """Return whether the owner of our Service asked for a global name, and not only a rule of istiod."""
         scoped = ctx.get(self.scoped, service)
         return scoped is not None and not scoped.reach.by_rule
+
+    def waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
+        """Return the `<namespace>/<host>` of a waypoint's Services."""
+        match waypoint.destination:
+            case NamespacedHostname(namespace, hostname):
+                return (f"{namespace}/{hostname}",)
+            case address:
+                return tuple(service.key for service in ctx.find(self.by_address, address))
 
     def is_closed(self, ctx: Context, key: str) -> bool:
         return ctx.get(self.closed.names, key) is not None

@@ -11,7 +11,7 @@ backend that a route gains during a rollout joins the window of that route's par
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-from peerd.derive.attachments.protections import ATTACHED_FIELD, Protections
+from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.attachments.waypoint_pairs import PairVerdict, WaypointPairs, service_digest
 from peerd.derive.attachments.waypoint_rules import WaypointRules
@@ -49,13 +49,12 @@ class Rollouts:
         given: Given,
         pairs: WaypointPairs,
         *,
-        protections: Protections,
         traffic: TrafficObjects,
         scoped: Collection[str, ScopedService],
         imports: Collection[str, tuple[Import, ...]],
     ) -> None:
-        self._settings, self._inputs = given.settings, given.inputs
-        self._pairs, self._protections, self._traffic, self._scoped = pairs, protections, traffic, scoped
+        self._given, self._settings, self._inputs = given, given.settings, given.inputs
+        self._pairs, self._traffic, self._scoped = pairs, traffic, scoped
         self.compared = engine.derive_many("waypoints with a rollout window", imports, self._compare)
         self._of_parents = engine.index(
             "windows by route parent", given.inputs.rollouts, lambda key, _each: lends_to(key)
@@ -69,8 +68,7 @@ class Rollouts:
 
     def window(self, ctx: Context, info: ServiceInfo) -> int:
         """Return the seconds that a service's owner allows for a rollout."""
-        namespace = ctx.get(self._inputs.namespaces, info.object.namespace)
-        written = ROLLOUT_WINDOW.values(self._protections.metadata_of(ctx, info), namespace)
+        written = ROLLOUT_WINDOW.values(*self._given.with_namespace(ctx, info))
         return next(written, self._settings.rollout_seconds)
 
     def judge(self, ctx: Context, scoped: ScopedService, peer: Import) -> PairVerdict:
@@ -91,7 +89,7 @@ class Rollouts:
         scoped = ctx.get(self._scoped, key) if has_grants else None
         if scoped is None or scoped.definition is None:
             return {}
-        # An older peer would take a grant for outdated as soon as the policies differ, and send nothing.
+        # Any other peer would take a grant for outdated as soon as the policies differ, and send nothing.
         peers = [to for to in imports if to.service.protection.follows_rollouts]
         found = [
             ((key, to.origin.peer, each.service), each)

@@ -13,14 +13,13 @@ from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.differences.groups import Group, Rules
 from peerd.derive.differences.pod_rules import PodPolicies
-from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.exports.summaries import waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
-from peerd.derive.names.generated_names import service_entry_name
+from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import Mtls, authentication_digest, combine, distinct, hash_of
-from peerd.derive.policy.targets import PODS, WAYPOINT_CLASS, Place
+from peerd.derive.policy.targets import PODS, WAYPOINT_CLASS, Place, entry_target
 from peerd.model import keys
 from peerd.model.differences import EXCUSES, NO_POLICY, Aspect, PolicyDigests, SelectorDigest
 from peerd.model.federation import FederatedService
@@ -47,12 +46,12 @@ def label_hashes(pairs: Iterable[tuple[str, str]]) -> tuple[int, ...]:
 class Digests:
     """`table` has OwnPolicies under the `<namespace>/<name>` of each exported service."""
 
-    def __init__(self, engine: Engine, given: GivenNames, *, pods: PodPolicies, summaries: Summaries) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, pods: PodPolicies) -> None:
         self._mesh = given.mesh
         self._inputs = given.inputs
         self._pods, self._groups = pods, pods.groups
         self._hostnames = given.hostnames
-        self._summaries = summaries
+        self._names = given.global_services
         joined = (given.inputs.services, given.inputs.service_entries)
         self.table = engine.derive(
             "digests of policies", given.global_services.scoped, self._own, joined=joined
@@ -101,7 +100,7 @@ class Digests:
             return [], []
         common = self._groups.at(ctx, Place("GatewayClass", root, WAYPOINT_CLASS))
         for address in addresses:
-            services = self._summaries.waypoint_services(ctx, address)
+            services = self._names.waypoint_services(ctx, address)
             infos = filter(None, (ctx.get(self._hostnames.table, service) for service in services))
             selector = {key: value for each in infos for key, value in each.selector}
             for waypoint in (each for each in info.waypoints if each.address == address):
@@ -110,10 +109,9 @@ class Digests:
                 known = Place(PODS, namespace), Place(PODS, root)  # they count as those of the service's Pods
                 groups = self._groups.surely(ctx, waypoint.namespace, of_pods)
                 common += [group for group in groups if group.place not in known]
-        entry = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
         return (
             [*common, *self._groups.at(ctx, Place(info.source, namespace, name))],
-            [*common, *self._groups.at(ctx, entry)],
+            [*common, *self._groups.at(ctx, entry_target(info.object))],
         )
 
     def _may_differ(self, ctx: Context, info: ServiceInfo) -> tuple[Aspect, ...]:

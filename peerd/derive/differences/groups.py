@@ -57,7 +57,6 @@ class Groups:
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._mesh = given.mesh
-        self._policies = given.policies
         meanings = (
             engine.derive_many(
                 "meanings of authorization policies", given.inputs.authorizations, self._authorization
@@ -78,13 +77,13 @@ class Groups:
     def _authorization(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> dict[str, Meaning]:
         mesh = self._mesh.of(ctx)
         own = {mesh.identity_domain, *mesh.config.trust_domain_aliases}
-        is_ours = self._policies.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels)
-        return _by_object(of_authorization(policy, own) if is_ours else None)
+        return _by_object(of_authorization(policy, own) if self._mesh.is_ours(ctx, policy.metadata) else None)
 
     def _authentication(self, ctx: Context, _key: str, policy: PeerAuthentication) -> dict[str, Meaning]:
         root = self._mesh.of(ctx).config.root_namespace
-        is_ours = self._policies.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels)
-        return _by_object(of_authentication(policy, root) if is_ours else None)
+        return _by_object(
+            of_authentication(policy, root) if self._mesh.is_ours(ctx, policy.metadata) else None
+        )
 
     def at(self, ctx: Context, *places: Place) -> list[Group]:
         return [group for place in places if (group := ctx.get(self.table, place)) is not None]

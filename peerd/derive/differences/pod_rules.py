@@ -132,16 +132,14 @@ class PodPolicies:
         return bool(self.mismatch(ctx, to, key).policies)
 
     def _is_meant(self, ctx: Context, key: str) -> bool:
-        given = self._given
-        info = ctx.get(given.hostnames.table, key)
-        metadata = given.global_services.protections.metadata_of(ctx, info) if info else None
-        words = MAY_DIFFER.read(metadata, ctx.get(given.inputs.namespaces, key.partition("/")[0]))
+        info = ctx.get(self._given.hostnames.table, key)
+        words = MAY_DIFFER.read(*self._given.with_namespace(ctx, info)) if info else ()
         return any(Aspect.AUTHORIZATION in EXCUSES[word] for word in words)
 
     def _read(self, ctx: Context, key: str, policy: AuthorizationPolicy) -> _Policy | None:
         given, meta, action = self._given, policy.metadata, action_of(policy)
         is_strict = given.settings.lacks_istiod
-        if is_dry_run(policy) or not given.policies.is_ours(ctx, meta.namespace, meta.labels):
+        if is_dry_run(policy) or not given.mesh.is_ours(ctx, meta):
             return None
         if not (action in {ALLOW, DENY} or (is_strict and action == "CUSTOM")):
             return None

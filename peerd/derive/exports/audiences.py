@@ -12,7 +12,7 @@ import msgspec
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY, MeshFacts
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.per_pod_names import is_whole_export
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.audience import Audience, ClusterList, KnownCluster
@@ -197,14 +197,7 @@ class Audiences:
 
 
 def _is_restricted(scoped: ScopedService) -> bool:
-    """Return whether this is a whole service with `export-to`.
-
-    The names of a cluster or a Pod have the audience too, but the whole service reports its problems.
-    """
-    definition = scoped.definition
-    return (
-        scoped.export_to is not None and definition is not None and not is_per_pod_or_cluster(definition.name)
-    )
+    return scoped.export_to is not None and is_whole_export(scoped)
 
 
 def _placed(problems: Iterable[Diagnostic], where: str, field: str) -> dict[str, Diagnostic]:

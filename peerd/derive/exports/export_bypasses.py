@@ -34,7 +34,7 @@ class ExportBypasses:
     ) -> None:
         self._audiences = summaries.audiences
         self._hostnames = given.hostnames
-        self._summaries = summaries
+        self._names = given.global_services
         self._uids = gateway.uids
         self._workloads = given.workloads
         self._exports = engine.index("exports by name and waypoint", given.global_services.scoped, _ways_in)
@@ -68,7 +68,7 @@ class ExportBypasses:
         waypoint_pods = [
             pod
             for waypoint in waypoints
-            for service in self._summaries.waypoint_services(ctx, waypoint)
+            for service in self._names.waypoint_services(ctx, waypoint)
             for pod in self._pods(ctx, self._uids(ctx, service))
         ]
         ways_in: dict[str, tuple[object, ...]] = {

@@ -12,7 +12,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.per_pod_names import is_whole_export
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.model import keys
@@ -27,14 +27,6 @@ _WITHOUT_ZTUNNEL = {
     Outsider.MACHINE: ReachProblem.MachineWithoutZtunnel,
     Outsider.ADDRESS: ReachProblem.AddressWithoutZtunnel,
 }
-
-
-def _is_exported(scoped: ScopedService) -> bool:
-    """Return whether this is a whole exported service.
-
-    The name of one cluster or Pod shares the obstacles of its whole service.
-    """
-    return scoped.definition is not None and not is_per_pod_or_cluster(scoped.definition.name)
 
 
 class Obstacles:
@@ -52,11 +44,10 @@ class Obstacles:
         explain_peers: Callable[[Context, ScopedService, Diagnostic], Diagnostic | None],
         drops: Collection[str, tuple[Diagnostic, ...]],
     ) -> None:
-        scoped = engine.filter("exported services", (given.global_services.scoped,), _is_exported)
+        scoped = engine.filter("exported services", (given.global_services.scoped,), is_whole_export)
         refusals = Refusals(engine, given, scoped)
         bridge_refusals = BridgeRefusals(engine, given, summaries.bridges, refusals).table
         self._mesh = given.mesh
-        self._namespaces = given.inputs.namespaces
         self._summaries = summaries
         self._endpoints = given.kinds
         self._refusals = refusals
@@ -205,8 +196,7 @@ class Obstacles:
         modes = {each.dataplane_mode for each in ctx.find(self._endpoints.templates, info.key)}
         if others := sorted(modes - {"", "ambient"}):
             return ReachProblem.PodsOptedOut(*_at_selector(info), names, others[0])
-        namespace = ctx.get(self._namespaces, info.object.namespace)
-        is_ambient = namespace is not None and namespace.labels.get(keys.DATAPLANE_MODE) == "ambient"
+        is_ambient = self._mesh.labels_of(ctx, info.object.namespace).get(keys.DATAPLANE_MODE) == "ambient"
         if is_ambient or modes == {"ambient"}:
             return ReachProblem.PodsNotCaptured(*_at_selector(info), names)
         return ReachProblem.NamespaceOutsideMesh(*_at_selector(info), names)

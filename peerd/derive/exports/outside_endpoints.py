@@ -9,7 +9,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.service_entries import is_wildcard, most_endpoints
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.per_pod_names import is_whole_export
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
@@ -55,11 +55,7 @@ class OutsideEndpoints:
     def _counts(self, scoped: ScopedService) -> bool:
         """Return whether the proxies of an istiod answer for a service that may have no Pods."""
         info = scoped.info
-        if (
-            scoped.definition is None
-            or is_per_pod_or_cluster(scoped.definition.name)
-            or not scoped.has_global_names
-        ):
+        if not is_whole_export(scoped) or not scoped.has_global_names:
             return False
         may_lack_pods = info.source != SERVICE or (info.service.has_waypoint and not info.selector)
         return self._settings.mode.has_istiod and may_lack_pods

@@ -10,11 +10,9 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.imports.gateway_addresses import hbone_port, sidecar_port, status_addresses
-from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.changes import GatewayReading
@@ -42,13 +40,13 @@ _CAPABILITIES = {
 class OwnPeerInfo:
     """The PeerInfo of this cluster, under `ONLY`."""
 
-    def __init__(self, engine: Engine, given: GivenNames, *, segments: Segments, nodes: NodePorts) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, nodes: NodePorts) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
-        self._segments = segments
+        self._segments = given.segments
         self._reads_gateways = given.inputs.reads_gateways
         self._links = engine.aggregate("number of links", (given.peers.table,), lambda *_: [(ONLY, 1)])
-        own = engine.derive("east-west gateways", given.inputs.gateways, self._own_gateway)
+        own = given.gateways.of_classes(engine, "east-west gateways", east_west_classes(given.settings.mode))
         self.gateways = engine.index("all east-west gateways", own, lambda _key, _gateway: (ONLY,))
         # Only the Services of gateways are indexed, so that other Services cause no work here.
         self._services = engine.index("services of gateways", given.inputs.services, _gateway_of)
@@ -63,12 +61,6 @@ class OwnPeerInfo:
             own,
             lambda ctx, key, each: self._check_network(ctx, key, each) | self._check_port(ctx, key, each),
         )
-
-    def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
-        is_east_west = gateway.spec.gateway_class_name in east_west_classes(self._settings.mode)
-        if not is_east_west or untrusted(gateway, self._settings) is not None:
-            return None
-        return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
 
     def _draining(self, ctx: Context, _key: str, _mesh: object) -> int:
         return max((DRAINING_WEIGHT.read(each.metadata) for each in ctx.find(self.gateways, ONLY)), default=0)

@@ -17,7 +17,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels
 from peerd.derive.local.entry_facts import merged_labels
 from peerd.derive.local.pod_facts import PodShape
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.per_pod_names import is_whole_export
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.derive.workloads.endpoints import by_service, services_of, takes_names
@@ -167,13 +167,9 @@ class LocalPodGroups:
             return None
         return tuple(entry.service for entry in ctx.ask(self._given.endpoints.pod, shape).services)
 
-    def _wanted(self, ctx: Context, key: str, scoped: ScopedService) -> _Wanted | None:
+    def _wanted(self, ctx: Context, _key: str, scoped: ScopedService) -> _Wanted | None:
         """Return a shared Service with the subsets of all its names, unless it needs no groups."""
-        if (
-            not self._given.settings.mode.has_istiod
-            or scoped.definition is None
-            or is_per_pod_or_cluster(key)
-        ):
+        if not self._given.settings.mode.has_istiod or not is_whole_export(scoped):
             return None
         info = scoped.info
         hosts = dict.fromkeys(scoped.hosts)

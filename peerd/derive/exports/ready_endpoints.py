@@ -77,7 +77,7 @@ class ReadyEndpoints:
         return bool(ctx.find(self._ready, (service, True)))
 
     def sets(self, ctx: Context, service: str, *, only_direct: bool = False) -> tuple[PortSet, ...]:
-        """Return the ready endpoints by their ports. Release 0.11 counts only the first set.
+        """Return the ready endpoints by their ports, the main ones first.
 
         With *only_direct*, those that accept no calls from a gateway are left out.
         """

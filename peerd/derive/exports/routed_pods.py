@@ -8,7 +8,6 @@ Two rules keep a request from coming back. A cluster whose own routes could make
 again, because that route might lead to this service.
 """
 
-from collections import Counter
 from collections.abc import Callable
 
 from msgspec.structs import replace
@@ -18,8 +17,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.services import ServiceInfo, key_of_host, service_of_ordinary
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.model.address import Locality
-from peerd.model.federation import Capacity, FederatedService
+from peerd.model.federation import Capacity, FederatedService, merge_capacities
 from peerd.model.record import Record
 
 
@@ -71,12 +69,9 @@ class RoutedPods:
         names = [name for name in service.names if any(pods[to.host] for to in name.backends)]
         if not names:
             return None
-        sums: Counter[tuple[str, Locality]] = Counter()
-        for each in (each for of_host in pods.values() for each in of_host):
-            sums[each.network, each.locality] += each.healthy
         return RoutedOffer(
             hosts=tuple(sorted(name.host for name in names)),
-            capacity=tuple(sorted(Capacity(*place, healthy) for place, healthy in sums.items())),
+            capacity=merge_capacities(each for of_host in pods.values() for each in of_host),
             is_partial=not all(
                 name.is_diverted and not name.may_miss_ports and all(pods[to.host] for to in name.backends)
                 for name in names

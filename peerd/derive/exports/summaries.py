@@ -9,7 +9,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -20,7 +19,7 @@ from peerd.derive.exports.relays import Relays, admitted_clusters
 from peerd.derive.exports.routed_pods import RoutedPods
 from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import Definition
@@ -28,7 +27,7 @@ from peerd.derive.names.per_pod_names import PerPodHostnames, is_per_pod_or_clus
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
-from peerd.model.address import GatewayAddress, NamespacedHostname, Workload
+from peerd.model.address import GatewayAddress, Workload
 from peerd.model.federation import (
     Capacity,
     FederatedService,
@@ -41,19 +40,11 @@ from peerd.model.identity import SpiffeId
 from peerd.model.keys import SPREAD_REQUESTS
 from peerd.model.pod_groups import NO_GROUPS
 from peerd.model.protection import Protection
-from peerd.model.record import Record
 
 # The service, the endpoints' namespace, their service account, and whether they have only a sidecar.
 _AccountKey = tuple[str, str, str, bool]
 
 _NO_HOSTNAMES = PerPodHostnames()
-
-
-class Account(Record, frozen=True):
-    """A service account whose Pods serve a Service."""
-
-    namespace: str
-    account: str
 
 
 def _accounts_of(_uid: str, workload: Workload) -> Iterable[tuple[_AccountKey, int]]:
@@ -106,9 +97,8 @@ class Summaries:
         self._services = given.inputs.services
         self._global_services = given.global_services
         self._ready = given.kinds.ready
-        accounts = engine.derive(
-            "accounts", engine.aggregate("account sums", given.workloads, _accounts_of), _account
-        )
+        sums = engine.aggregate("account sums", given.workloads, _accounts_of)
+        accounts = engine.derive("accounts", sums, lambda _ctx, key, _total: key[1:3])
         # Key: the local Service's resource name, and whether the endpoints have only a sidecar.
         self._accounts = engine.index("accounts of services", accounts, lambda key, _account: (key[::3],))
         with_sidecar = engine.derive(
@@ -312,7 +302,7 @@ class Summaries:
         waypoints = waypoints_of(info)
         unused = {entry.destination for entry in info.service.weighted_waypoints if not entry.weight}
         for waypoint in waypoints:
-            services = self.waypoint_services(ctx, waypoint)
+            services = self._global_services.waypoint_services(ctx, waypoint)
             is_healthy = any(self._ready.takes_gateways(ctx, service) for service in services)
             if waypoint not in unused and (is_healthy or not services):
                 return False
@@ -347,23 +337,15 @@ class Summaries:
 
     def _identities_of(self, ctx: Context, service: str, *, sidecar: bool) -> set[str]:
         domain, accounts = self._mesh.of(ctx).identity_domain, ctx.find(self._accounts, (service, sidecar))
-        return {str(SpiffeId(domain, each.namespace, each.account)) for each in accounts}
+        return {str(SpiffeId(domain, namespace, account)) for namespace, account in accounts}
 
     def services_of_waypoints(self, ctx: Context, info: ServiceInfo) -> list[str]:
         """Return the `<namespace>/<host>` of the Service of each waypoint that a local service uses."""
-        return [key for waypoint in waypoints_of(info) for key in self.waypoint_services(ctx, waypoint)]
-
-    def waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
-        return waypoint_services(ctx, self._global_services, waypoint)
-
-
-def waypoint_services(ctx: Context, names: GlobalServices, waypoint: GatewayAddress) -> tuple[str, ...]:
-    """Return the `<namespace>/<host>` of a waypoint's Services."""
-    match waypoint.destination:
-        case NamespacedHostname(namespace, hostname):
-            return (f"{namespace}/{hostname}",)
-        case address:
-            return tuple(service.key for service in ctx.find(names.by_address, address))
+        return [
+            key
+            for waypoint in waypoints_of(info)
+            for key in self._global_services.waypoint_services(ctx, waypoint)
+        ]
 
 
 def waypoints_of(info: ServiceInfo) -> tuple[GatewayAddress, ...]:
@@ -381,7 +363,3 @@ def _all_of(sets: Sequence[PortSet]) -> tuple[Capacity, ...]:
 
 def _in_network(capacities: Iterable[Capacity], network: str) -> tuple[Capacity, ...]:
     return tuple(each for each in capacities if each.network == network)
-
-
-def _account(_ctx: Context, key: _AccountKey, _total: Total) -> Account:
-    return Account(key[1], key[2])

@@ -3,19 +3,15 @@
 So are those that a NetworkPolicy closes to peers. Only a probe can tell whether the cluster enforces it.
 """
 
-from collections.abc import Iterable
-
 from msgspec.structs import replace
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.pod_facts import PodFacts
 from peerd.model.address import ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
 from peerd.model.gateway_config import STATS_PORT, statistics_name
-from peerd.model.keys import GATEWAY_NAME
 from peerd.model.kube.gateway import Gateway
 
 
@@ -27,7 +23,7 @@ class Suspects:
     ) -> None:
         self._drops = drops
         self._failed = given.inputs.failed_hosts
-        self._pods = engine.index("ready Pods of gateways", given.inputs.pods, _gateway_of)
+        self._own = given.own_gateway
         self.gateway_pods = engine.derive("gateway Pods to read", given.info.gateways, self._addresses)
 
     def add_to(
@@ -44,15 +40,10 @@ class Suspects:
     def _addresses(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> tuple[str, ...] | None:
         addresses: list[str] = []
         for gateway in gateways:
-            pods = ctx.find(self._pods, (str(gateway.key), gateway.service_account))
+            pods = [
+                to for to in self._own.pods_with_port(ctx, gateway, ("metrics", STATS_PORT)) if to.healthy
+            ]
             if not pods or not is_own(gateway):  # Istio's gateways do not count by name
                 return None
             addresses += (ip_text(pod.addresses[0]) for pod in pods)
         return tuple(sorted(addresses))
-
-
-def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[tuple[str, str]]:
-    shape = pod.shape
-    if ("metrics", STATS_PORT) not in shape.ports or not pod.healthy:
-        return ()
-    return [(f"{shape.namespace}/{dict(shape.labels).get(GATEWAY_NAME, '')}", pod.service_account)]

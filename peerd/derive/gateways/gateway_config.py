@@ -16,7 +16,6 @@ from peerd.derive.gateways.bridge_routes import BridgeRoutes
 from peerd.derive.gateways.gateway_endpoints import RANKED, Member, places
 from peerd.derive.gateways.sidecar_endpoints import SidecarEndpoints
 from peerd.derive.imports.gateway_addresses import hbone_port, sidecar_port
-from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.global_names import global_load_balancing
 from peerd.derive.names.scoped_services import ScopedService
@@ -26,7 +25,7 @@ from peerd.model import keys
 from peerd.model.address import (
     GatewayAddress,
     Mode,
-    NamespacedHostname,
+    NetworkAddress,
     Port,
     Scope,
     Workload,
@@ -150,11 +149,9 @@ class GatewayConfig:
         without_ztunnel: Collection[str, Workload],
         ownership: Ownership,
     ) -> None:
-        self._settings = given.settings
-        self._mesh = given.mesh
         self._ownership = ownership
         self._global_services = given.global_services
-        own = engine.derive("configured gateways", given.inputs.gateways, self._own_gateway)
+        own = given.gateways.of_classes(engine, "configured gateways", {EAST_WEST_CLASS})
         self.gateways = engine.derive("own gateways", own, lambda _ctx, _key, gateway: _account(gateway))
         self.listeners = engine.derive_many(
             "gateway listeners", own, lambda _ctx, _key, gateway: listeners(gateway)
@@ -200,11 +197,6 @@ class GatewayConfig:
         """Return the workloads of a global name or a waypoint that a gateway can reach, ready or not."""
         sidecars = ctx.find(self.sidecars.members, service)
         return (*self._ambient.uids(ctx, service), *(workload.uid for workload in sidecars))
-
-    def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
-        if not is_own(gateway) or untrusted(gateway, self._settings) is not None:
-            return None
-        return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
 
     def _clusters(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayCluster]:
         names = ctx.same(self._endpoint_names) or ()
@@ -289,14 +281,10 @@ class GatewayConfig:
         ]
 
     def _waypoint_pods(self, ctx: Context, waypoint: GatewayAddress) -> list[Member]:
-        destination = waypoint.destination
-        if isinstance(destination, NamespacedHostname):
-            services = [f"{destination.namespace}/{destination.hostname}"]
-        else:
-            services = [service.key for service in ctx.find(self._global_services.by_address, destination)]
-            if not services:
-                # The address belongs to the waypoint itself, which is a Pod or runs outside the cluster.
-                return [Member(destination.address, waypoint.hbone_mtls_port)]
+        services = self._global_services.waypoint_services(ctx, waypoint)
+        if not services and isinstance(waypoint.destination, NetworkAddress):
+            # The address belongs to the waypoint itself, which is a Pod or runs outside the cluster.
+            return [Member(waypoint.destination.address, waypoint.hbone_mtls_port)]
         return [
             member
             for service in services

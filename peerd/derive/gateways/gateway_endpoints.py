@@ -1,6 +1,7 @@
 """Endpoints as a gateway's Envoy receives them: grouped by place, and ranked by the service's preferences."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from itertools import takewhile
 from math import gcd
 
 import msgspec
@@ -73,12 +74,7 @@ def ranked(endpoints: GatewayEndpoints, here: GatewayLocation) -> GatewayEndpoin
     """
 
     def count_shared(place: GatewayPlace) -> int:
-        count = 0
-        for scope in endpoints.prefers:
-            if not _IS_SHARED[scope](place, here):
-                break
-            count += 1
-        return count
+        return sum(takewhile(bool, (_IS_SHARED[scope](place, here) for scope in endpoints.prefers)))
 
     counts = [count_shared(place) for place in endpoints.places]
     order = sorted(set(counts), reverse=True)

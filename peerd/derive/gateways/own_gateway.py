@@ -41,6 +41,11 @@ class OwnGatewayPaths:
         """Return all Pods with a Gateway's label, also those that are unready or stopping."""
         return ctx.find(self._pods, str(gateway.key))
 
+    def pods_with_port(self, ctx: Context, gateway: Gateway, port: tuple[str, int]) -> list[PodFacts]:
+        """Return those of them that have the Gateway's account and this named *port*."""
+        own = (pod for pod in self.pods(ctx, gateway) if pod.service_account == gateway.service_account)
+        return [pod for pod in own if port in pod.shape.ports]
+
     def address(self, ctx: Context, gateway: Gateway, ip: bytes, port: int) -> NetworkGateway:
         """Describe an IP address and port of *gateway* as a way into the local network, with its identity."""
         mesh = self._mesh.of(ctx)
@@ -49,7 +54,7 @@ class OwnGatewayPaths:
             address=GatewayAddress(NetworkAddress(mesh.network, ip), port),
             namespace=gateway.metadata.namespace,
             service_account=gateway.service_account,
-            trust_domain="" if mesh.identity_domain == "cluster.local" else mesh.identity_domain,
+            trust_domain=mesh.trust_domain,
             gateway=gateway.key,
             value=ip_text(ip),
         )

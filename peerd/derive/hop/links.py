@@ -1,7 +1,5 @@
 """Decides which local east-west Gateways run the hop, and which links send their calls through it."""
 
-from collections.abc import Iterable
-
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
 from peerd.derive.imports.gateway_addresses import hbone_port, sidecar_port
@@ -15,7 +13,7 @@ from peerd.model.address import NamespacedHostname
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.gateway_config import GatewayListener, ListenerKind, is_older_envoy
 from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, HopCallers, hop_host, port_of_link
-from peerd.model.keys import GATEWAY_NAME, ISSUERS, LOCAL_HOP
+from peerd.model.keys import ISSUERS, LOCAL_HOP
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.hop import HopProblem
@@ -53,7 +51,7 @@ class HopLinks:
         self._settings = given.settings
         self._mesh = given.mesh
         self._inputs = given.inputs
-        self._pods = engine.index("Pods with the hop's port", given.inputs.pods, _gateway_and_account_of)
+        self._own = given.own_gateway
         self._links = engine.index("all links", given.gateways.remote, lambda _key, _link: (ONLY,))
         self.gateways = engine.derive_many(
             "gateways with a hop", given.info.gateways, self._gateways_with_hop
@@ -76,9 +74,9 @@ class HopLinks:
         links = ctx.get(self.table, ONLY)
         return None if links is None or link not in links.used else hop_host(link)
 
-    def pods(self, ctx: Context, gateway: Gateway) -> tuple[PodFacts, ...]:
+    def pods(self, ctx: Context, gateway: Gateway) -> list[PodFacts]:
         """Return the Pods of a local east-west Gateway that expose the hop's port, ready or not."""
-        return ctx.find(self._pods, (str(gateway.key), gateway.service_account))
+        return self._own.pods_with_port(ctx, gateway, (HOP_PORT_NAME, HOP_PORT))
 
     def _gateways_with_hop(
         self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]
@@ -189,17 +187,6 @@ def _link_uses_hop(link: Gateway, gateway_values: set[str]) -> bool:
 def _has_port_conflict(gateway: Gateway) -> bool:
     """Return whether one of the Gateway's other listeners already has the hop's port."""
     return HOP_PORT in {hbone_port(gateway), exposed_port(gateway), sidecar_port(gateway)}
-
-
-def _gateway_and_account_of(_uid: str, pod: PodFacts) -> Iterable[tuple[str, str]]:
-    """Return the index key of a Pod that exposes the hop's port: its Gateway and its service account.
-
-    Other Pods get no key.
-    """
-    shape = pod.shape
-    if (HOP_PORT_NAME, HOP_PORT) not in shape.ports:
-        return ()
-    return [(f"{shape.namespace}/{dict(shape.labels).get(GATEWAY_NAME, '')}", pod.service_account)]
 
 
 def _hop_listeners(_ctx: Context, key: str, gateway: Gateway) -> dict[str, GatewayListener]:

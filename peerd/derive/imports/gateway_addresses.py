@@ -51,6 +51,10 @@ def sidecar_port(gateway: Gateway) -> int:
     )
 
 
+def spec_addresses(gateway: Gateway) -> tuple[str, ...]:
+    return tuple(address.value for address in gateway.spec.addresses if address.value)
+
+
 def status_addresses(gateway: Gateway, port: int) -> tuple[DataPlaneAddress, ...]:
     return tuple(
         DataPlaneAddress(address.type, address.value, port)
@@ -84,9 +88,9 @@ def find_gateway_addresses(
     usable: Callable[[str], bool],
     history: GatewayHistory,
     *,
-    home: str = "",
-    has_istiod: bool = False,
-    cut_off: bool = False,
+    home: str,
+    has_istiod: bool,
+    cut_off: bool,
 ) -> GatewayAddresses:
     """Return the addresses of the peer's gateway for an istio-remote Gateway.
 
@@ -100,7 +104,7 @@ def find_gateway_addresses(
     automatic = is_automatic(gateway)
     port = hbone_port(gateway)
     own = status_addresses(gateway, port) if port else ()
-    dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
+    dialled = spec_addresses(gateway)
     cluster = gateway.metadata.labels.get(keys.CLUSTER)
     recorded = recorded_gateway_addresses(gateway)
     if recorded.current and (info is None or (cut_off and _is_newer(recorded, info, history))):
@@ -193,8 +197,7 @@ def recorded_gateway_addresses(gateway: Gateway) -> GatewayRecord:
 
     The result is empty if the Gateway's addresses have changed since its status was written.
     """
-    dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
     addresses = gateway.status.addresses
-    if dialled != tuple(address.value for address in addresses if address.type in _ORDINARY):
+    if spec_addresses(gateway) != tuple(address.value for address in addresses if address.type in _ORDINARY):
         return GatewayRecord()
     return read_record((address.type, address.value) for address in addresses)

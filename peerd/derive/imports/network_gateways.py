@@ -5,6 +5,8 @@ are used as long as they are not outdated (outdated_links.py). If the Gateway ha
 prefers NodePort, the addresses that the peer announces are used (decision D15, candidates.py).
 """
 
+from collections.abc import Container
+
 import msgspec
 
 from peerd.derive.addresses import parse_address
@@ -17,7 +19,7 @@ from peerd.derive.imports.gateway_addresses import (
     is_automatic,
 )
 from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.incremental.steps import Gradual
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -164,11 +166,12 @@ class NetworkGateways:
         self._settings = given.settings
         self._mesh = given.mesh
         self._own = given.own_addresses
+        self._all = given.inputs.gateways
         self._histories = given.inputs.histories
         self._is_addon = given.settings.mode.has_istiod
         # All multicluster classes are checked here, so that no other file has to repeat the check.
         wrong = engine.derive_many("wrong gateways", given.inputs.gateways, self._check)
-        self.remote = engine.derive("remote gateways", given.inputs.gateways, self._remote)
+        self.remote = self.of_classes(engine, "remote gateways", {REMOTE_CLASS})
         self.duplicates = DuplicateLinks(engine, given, self.remote)
         self.gateway_addresses = engine.derive(
             "gateway addresses of peers",
@@ -255,10 +258,15 @@ class NetworkGateways:
         problem = untrusted(gateway, self._settings)
         return {} if problem is None else keyed((problem,))
 
-    def _remote(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
-        if gateway.spec.gateway_class_name != REMOTE_CLASS or untrusted(gateway, self._settings) is not None:
-            return None
-        return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
+    def of_classes(self, engine: Engine, name: str, classes: Container[str]) -> Collection[str, Gateway]:
+        """Return the Gateways of these *classes* that have an effect."""
+
+        def admit(ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
+            if gateway.spec.gateway_class_name not in classes or untrusted(gateway, self._settings):
+                return None
+            return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
+
+        return engine.derive(name, self._all, admit)
 
     def _gateway_addresses(self, ctx: Context, _key: str, gateway: Gateway) -> GatewayAddresses:
         view = ctx.same(self._views)
@@ -333,13 +341,9 @@ def _check_gateway_addresses(
     _ctx: Context, key: str, gateway_addresses: GatewayAddresses
 ) -> dict[str, Diagnostic]:
     where, field = f"Gateway/{key}", "spec.addresses"
-    problems: dict[str, Diagnostic] = {}
-    if gateway_addresses.outdated is not None:
-        problem = LinkProblem.LinkOutdated(
-            where, field, gateway_addresses.outdated.message, gateway_addresses.outdated.fix
-        )
-        problems.update(keyed([problem]))
-    if gateway_addresses.refused:
-        addresses = ", ".join(gateway_addresses.refused)
-        problems.update(keyed([LinkProblem.AnnouncedAddressRefused(where, field, addresses)]))
-    return problems
+    problems = []
+    if outdated := gateway_addresses.outdated:
+        problems.append(LinkProblem.LinkOutdated(where, field, outdated.message, outdated.fix))
+    if refused := ", ".join(gateway_addresses.refused):
+        problems.append(LinkProblem.AnnouncedAddressRefused(where, field, refused))
+    return keyed(problems)

@@ -1,5 +1,7 @@
 """Peers to connect to, from istio-remote Gateways (decisions D14, D15)."""
 
+from collections.abc import Iterator
+
 import msgspec
 
 from peerd.derive.given import Given
@@ -9,15 +11,16 @@ from peerd.derive.imports.gateway_addresses import (
     GatewayAddresses,
     hbone_port,
     is_automatic,
+    spec_addresses,
     xds_port,
 )
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.segments import Segments
-from peerd.derive.problems import keyed, name_of
+from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import DEFAULT_DOMAIN, HostPort, PeerView, RemotePeer
+from peerd.model.federation import HostPort, RemotePeer
 from peerd.model.gateway_history import host_port
 from peerd.model.keys import (
     EXPIRE_AFTER,
@@ -29,71 +32,14 @@ from peerd.model.keys import (
     TRUST_DOMAIN,
 )
 from peerd.model.kube.gateway import Gateway
-from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 
 
-def _addresses(gateway: Gateway) -> tuple[str, ...]:
-    return tuple(address.value for address in gateway.spec.addresses if address.value)
-
-
-def check(gateway: Gateway) -> tuple[Diagnostic, ...]:
-    where = name_of("Gateway", gateway)
-    problems: list[Diagnostic] = []
-    if not _addresses(gateway):
-        problems.append(LinkProblem.LinkWithoutAddress(where, "spec.addresses"))
-    port = xds_port(gateway)
-    if not 0 < port < 65536:
-        field = f"spec.listeners[{XDS_LISTENER}].port"
-        problems.append(LinkProblem.LinkPortInvalid(where, field, port))
-    return tuple(problems)
-
-
-def remote_peer(
-    gateway: Gateway,
-    view: PeerView | None,
-    settings: Settings,
-    trust_domain: str,
-    domains: frozenset[str] = frozenset({DEFAULT_DOMAIN}),
-    *,
-    gateway_addresses: GatewayAddresses = GatewayAddresses(),  # noqa: B008 (it is frozen)
-) -> RemotePeer | None:
-    """Return the peer behind an istio-remote Gateway, or None if the Gateway's configuration is invalid.
-
-    *trust_domain* is the mesh's trust domain, which is used if the Gateway names none. *domains* are the
-    domains that the peer's segment may have. *gateway_addresses* are the addresses of the peer's gateway. By
-    default, the peer's control plane must run in the same system namespace as ours, and must use the service
-    account from our settings (D14).
-    """
-    addresses, port, issuer = _addresses(gateway), xds_port(gateway), ISSUER.read(gateway.metadata)
-    if not addresses or not 0 < port < 65536 or issuer is None:
-        return None
-    meta = gateway.metadata
-    cluster = meta.labels.get(keys.CLUSTER, "")
-    sent_cluster = "" if view is None or view.info is None else view.info.cluster
-    return RemotePeer(
-        key=gateway.key,
-        cluster=cluster,
-        network=meta.labels.get(keys.NETWORK, ""),
-        addresses=addresses,
-        port=port,
-        trust_domain=TRUST_DOMAIN.read(meta) or trust_domain,
-        namespace=PEER_NAMESPACE.read(meta) or settings.system_namespace,
-        service_account=PEER_ACCOUNT.read(meta) or settings.peer_service_account,
-        issuer=issuer,
-        expire_after=EXPIRE_AFTER.read(meta),
-        stays_while_reached=not EXPIRE_AFTER.text(meta),
-        created=meta.creation_timestamp,
-        self_peer=settings.cluster_id == (cluster or sent_cluster),
-        domains=domains,
-        announced=_announced(gateway_addresses, addresses, port),
-        outdated="" if gateway_addresses.outdated is None else gateway_addresses.outdated.message,
-        record=gateway_addresses.record,
-        automatic=is_automatic(gateway),
-        pending=is_automatic(gateway) and not hbone_port(gateway),
-        revision=meta.annotations.get(LINK_REVISION, ""),
-        draining=100 - remaining_share(gateway, None if view is None else view.info) // 100,
-    )
+def _check(where: str, gateway: Gateway) -> Iterator[Diagnostic]:
+    if not spec_addresses(gateway):
+        yield LinkProblem.LinkWithoutAddress(where, "spec.addresses")
+    if not 0 < (port := xds_port(gateway)) < 65536:
+        yield LinkProblem.LinkPortInvalid(where, f"spec.listeners[{XDS_LISTENER}].port", port)
 
 
 def _announced(
@@ -122,23 +68,45 @@ class Peers:
         self.diagnostics = engine.derive_many(
             "peer diagnostics",
             gateways.remote,
-            lambda _ctx, _key, gateway: keyed(check(gateway)) if given.settings.peering else {},
+            lambda _ctx, key, link: keyed(_check(f"Gateway/{key}", link)) if given.settings.peering else {},
         )
 
     def _peer(self, ctx: Context, _key: str, gateway: Gateway) -> RemotePeer | None:
-        if not self._settings.peering:
+        """Return the peer behind an istio-remote Gateway, or None if the Gateway's configuration is invalid.
+
+        By default, the peer's control plane must have our trust domain, run in the same system namespace as
+        ours, and use the service account from our settings (D14).
+        """
+        addresses, port, issuer = spec_addresses(gateway), xds_port(gateway), ISSUER.read(gateway.metadata)
+        if not self._settings.peering or not addresses or not 0 < port < 65536 or issuer is None:
             return None
-        trust_domain = self._mesh.of(ctx).identity_domain
-        domains = self._segments.peer_domains(ctx, SEGMENT_DOMAINS.read(gateway.metadata))
-        view, gateway_addresses = ctx.same(self._views), ctx.same(self._gateways.gateway_addresses)
-        remote = remote_peer(
-            gateway,
-            view,
-            self._settings,
-            trust_domain,
-            domains,
-            gateway_addresses=gateway_addresses or GatewayAddresses(),
+        meta, settings, view = gateway.metadata, self._settings, ctx.same(self._views)
+        gateway_addresses = ctx.same(self._gateways.gateway_addresses) or GatewayAddresses()
+        cluster = meta.labels.get(keys.CLUSTER, "")
+        sent_cluster = "" if view is None or view.info is None else view.info.cluster
+        remote = RemotePeer(
+            key=gateway.key,
+            cluster=cluster,
+            network=meta.labels.get(keys.NETWORK, ""),
+            addresses=addresses,
+            port=port,
+            trust_domain=TRUST_DOMAIN.read(meta) or self._mesh.of(ctx).identity_domain,
+            namespace=PEER_NAMESPACE.read(meta) or settings.system_namespace,
+            service_account=PEER_ACCOUNT.read(meta) or settings.peer_service_account,
+            issuer=issuer,
+            expire_after=EXPIRE_AFTER.read(meta),
+            stays_while_reached=not EXPIRE_AFTER.text(meta),
+            created=meta.creation_timestamp,
+            self_peer=settings.cluster_id == (cluster or sent_cluster),
+            domains=self._segments.peer_domains(ctx, SEGMENT_DOMAINS.read(meta)),
+            announced=_announced(gateway_addresses, addresses, port),
+            outdated="" if gateway_addresses.outdated is None else gateway_addresses.outdated.message,
+            record=gateway_addresses.record,
+            automatic=is_automatic(gateway),
+            pending=is_automatic(gateway) and not hbone_port(gateway),
+            revision=meta.annotations.get(LINK_REVISION, ""),
+            draining=100 - remaining_share(gateway, None if view is None else view.info) // 100,
         )
-        if remote and remote.pin and (renewed := ctx.get(self._renewed, remote.pin)):
+        if remote.pin and (renewed := ctx.get(self._renewed, remote.pin)):
             return msgspec.structs.replace(remote, renewed=renewed)
         return remote

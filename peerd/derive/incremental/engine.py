@@ -48,23 +48,7 @@ from peerd.derive.incremental.graph import (
 )
 from peerd.derive.incremental.tables import K2, V2, Collection, Context, FlowError, K, Output, V
 
-__all__ = [
-    "Aggregate",
-    "Collection",
-    "Context",
-    "Derived",
-    "DerivedMany",
-    "Engine",
-    "Filter",
-    "FlowError",
-    "Index",
-    "Input",
-    "Memo",
-    "Output",
-    "Total",
-    "Union",
-    "View",
-]
+__all__ = ["Collection", "Context", "Engine", "FlowError", "Index", "Input", "Output", "Total"]
 
 _FREED_AT_ONCE = 1000
 

@@ -2,11 +2,12 @@
 
 import difflib
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
 from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.labels import in_revision
 from peerd.derive.local.export_lists import ExportList, read_list
 from peerd.derive.local.istio_export_to import check_export_to
 from peerd.derive.local.unread_fields import unread_fields
@@ -16,7 +17,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.keys import relevant
 from peerd.model.kube.core import ConfigMap, Namespace
-from peerd.model.kube.meta import KubeObject, ObjectKey
+from peerd.model.kube.meta import KubeObject, ObjectKey, ObjectMeta
 from peerd.model.mesh import MeshConfig, Settings
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.services import MeshProblem
@@ -25,6 +26,7 @@ from peerd.model.record import Record
 # A table that holds only one record uses this key.
 ONLY = ""
 
+_Object = TypeVar("_Object", bound=KubeObject)
 _FIELDS = {field.encode_name: field for field in msgspec.structs.fields(MeshConfig)}
 
 
@@ -241,8 +243,18 @@ class Mesh:
 
         The system namespace's label overrides our network setting (wire-contract §4.2, decision D6).
         """
-        system = ctx.get(self.namespaces, self.settings.system_namespace)
-        return None if system is None else system.labels.get(keys.NETWORK)
+        return self.labels_of(ctx, self.settings.system_namespace).get(keys.NETWORK)
+
+    def labels_of(self, ctx: Context, namespace: str) -> Mapping[str, str]:
+        facts = ctx.get(self.namespaces, namespace)
+        return {} if facts is None else facts.labels
+
+    def is_ours(self, ctx: Context, meta: ObjectMeta) -> bool:
+        """Whether an object counts, by its revision and the discovery selectors (wire-contract §4.1)."""
+        return in_revision(meta.labels, self.of(ctx).revision) and ctx.ask(self.selected, meta.namespace)
+
+    def admit(self, ctx: Context, _key: str, obj: _Object) -> _Object | None:
+        return obj if self.is_ours(ctx, obj.metadata) else None
 
     def _selected(self, ctx: Context, namespace: str) -> bool:
         """Whether objects of *namespace* are used.
@@ -267,13 +279,10 @@ class Mesh:
     def visibility(self, ctx: Context, namespace: str) -> str:
         """Return who sees ServiceEntries of *namespace*: PUBLIC, NAMESPACE or NONE."""
         visibility = self.of(ctx).config.service_entry_visibility
-        if visibility.policies:
-            facts = ctx.get(self.namespaces, namespace)
-            namespace_labels = {} if facts is None else facts.labels
-            for policy in visibility.policies:
-                selectors = [rule.namespace_selector for rule in policy.matching_rules]
-                if all(selector is not None and selector.matches(namespace_labels) for selector in selectors):
-                    return policy.visibility or "PUBLIC"
+        for policy in visibility.policies:
+            selectors = [rule.namespace_selector for rule in policy.matching_rules]
+            if all(each is not None and each.matches(self.labels_of(ctx, namespace)) for each in selectors):
+                return policy.visibility or "PUBLIC"
         return visibility.default_visibility or "PUBLIC"
 
     def _diagnostics(self, ctx: Context, _key: str, _record: str) -> dict[str, Diagnostic]:

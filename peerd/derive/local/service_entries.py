@@ -1,5 +1,7 @@
 """ServiceEntries: a service for each host (wire-contract §4.4)."""
 
+from collections.abc import Iterator
+
 import msgspec
 
 from peerd.derive import labels
@@ -35,13 +37,10 @@ from peerd.model.address import (
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation
-from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION
-from peerd.model.kube.istio import ServiceEntry, ServiceEntryPort
+from peerd.model.keys import DISTRIBUTION
+from peerd.model.kube.istio import ServiceEntry, ServiceEntryPort, WorkloadEntrySpec
 from peerd.model.problems.services import ServiceProblem
 from peerd.model.ztunnel_features import VISIBILITY
-
-# Users' ServiceEntries get addresses from the same pool that istiod uses (decision D28).
-POOL = SERVICE_ENTRY_POOL
 
 PASSTHROUGH = LoadBalancing((), Mode.PASSTHROUGH, HealthPolicy.ALLOW_ALL)
 
@@ -55,17 +54,14 @@ def resolution_of(entry: ServiceEntry) -> str:
     return entry.spec.resolution or "NONE"
 
 
-def may_allocate(entry: ServiceEntry) -> bool:
-    """Return whether a ServiceEntry gets an automatic address (wire-contract §4.4)."""
+def allocatable(entry: ServiceEntry, host: str) -> bool:
+    """Return whether a host of a ServiceEntry gets an automatic address (wire-contract §4.4)."""
     return (
         not entry.spec.addresses
         and resolution_of(entry) != "NONE"
         and entry.metadata.labels.get(keys.AUTO_ALLOCATE, "").lower() != "false"
+        and (not is_wildcard(host) or resolution_of(entry) == "DYNAMIC_DNS")
     )
-
-
-def allocatable(entry: ServiceEntry, host: str) -> bool:
-    return may_allocate(entry) and (not is_wildcard(host) or resolution_of(entry) == "DYNAMIC_DNS")
 
 
 def status_addresses(entry: ServiceEntry, host: str) -> tuple[bytes, ...]:
@@ -84,54 +80,44 @@ def most_endpoints(entry: ServiceEntry) -> int:
     return ENTRY_PORTS.value // max(1, len(spec.hosts) * len(spec.ports))
 
 
-def _check_endpoints(where: str, entry: ServiceEntry) -> list[Diagnostic]:
+def check_endpoint(where: str, field: str, endpoint: WorkloadEntrySpec) -> Iterator[Diagnostic]:
+    """Check the spec of a WorkloadEntry, or one endpoint of a ServiceEntry."""
+    for name, number in endpoint.ports.items():
+        if not valid_port(number):
+            yield ServiceProblem.PortInvalid(where, f"{field}.ports[{name}]", number)
+    if not 0 <= endpoint.weight < 1 << 32:
+        yield ServiceProblem.WeightInvalid(where, f"{field}.weight", endpoint.weight)
+
+
+def _check_endpoints(where: str, entry: ServiceEntry) -> Iterator[Diagnostic]:
     spec = entry.spec
-    problems: list[Diagnostic] = []
     if len(spec.endpoints) > most_endpoints(entry):
-        problems.append(
-            ServiceProblem.TooManyEndpoints(
-                where,
-                "spec.endpoints",
-                len(spec.endpoints),
-                len(spec.hosts),
-                len(spec.ports),
-                most_endpoints(entry),
-            )
-        )
+        sizes = len(spec.endpoints), len(spec.hosts), len(spec.ports)
+        yield ServiceProblem.TooManyEndpoints(where, "spec.endpoints", *sizes, most_endpoints(entry))
     seen: set[str] = set()
     for at, endpoint in enumerate(spec.endpoints):
         field = f"spec.endpoints[{at}]"
         if not endpoint.address and "" in seen:
-            problems.append(ServiceProblem.EndpointsWithoutAddress(where, f"{field}.address"))
+            yield ServiceProblem.EndpointsWithoutAddress(where, f"{field}.address")
         elif endpoint.address in seen:
-            problems.append(ServiceProblem.EndpointListedTwice(where, f"{field}.address", endpoint.address))
+            yield ServiceProblem.EndpointListedTwice(where, f"{field}.address", endpoint.address)
         seen.add(endpoint.address)
-        for name, number in endpoint.ports.items():
-            if not valid_port(number):
-                problems.append(ServiceProblem.PortInvalid(where, f"{field}.ports[{name}]", number))
-        if not 0 <= endpoint.weight < 1 << 32:
-            problems.append(ServiceProblem.WeightInvalid(where, f"{field}.weight", endpoint.weight))
-    return problems
+        yield from check_endpoint(where, field, endpoint)
 
 
-def check(entry: ServiceEntry) -> tuple[Diagnostic, ...]:
-    where = name_of("ServiceEntry", entry)
+def _check_spec(where: str, entry: ServiceEntry) -> Iterator[Diagnostic]:
     spec = entry.spec
-    problems: list[Diagnostic] = []
     if not spec.hosts:
-        problems.append(ServiceProblem.NoHosts(where, "spec.hosts"))
+        yield ServiceProblem.NoHosts(where, "spec.hosts")
     for at, host in enumerate(spec.hosts):
         if not _usable_host(host):
-            problems.append(ServiceProblem.HostInvalid(where, f"spec.hosts[{at}]", host))
+            yield ServiceProblem.HostInvalid(where, f"spec.hosts[{at}]", host)
     for at, text in enumerate(spec.addresses):
         if parse_block(text, "") is None:
-            problems.append(ServiceProblem.EntryAddressInvalid(where, f"spec.addresses[{at}]", text))
+            yield ServiceProblem.EntryAddressInvalid(where, f"spec.addresses[{at}]", text)
     for at, port in enumerate(spec.ports):
         if not _usable_port(port):
-            problems.append(
-                ServiceProblem.ServicePortInvalid(where, f"spec.ports[{at}]", port.number, port.target_port)
-            )
-    return (*problems, *_check_endpoints(where, entry))
+            yield ServiceProblem.ServicePortInvalid(where, f"spec.ports[{at}]", port.number, port.target_port)
 
 
 def _text(place: NetworkAddress) -> str:
@@ -161,7 +147,7 @@ class ServiceEntries:
         self._allocations = allocations
         self._claims = claims
         # Discovery selectors and revision are checked here, once for everything below (wire-contract §4.1).
-        self.admitted = engine.derive("service entries", entries, self._admit)
+        self.admitted = engine.derive("service entries", entries, mesh.admit)
         wanted = engine.derive_many("wanted service entry hosts", self.admitted, self._infos)
         by_address = engine.index(
             "service entries by address", wanted, lambda _key, info: set(info.service.addresses)
@@ -174,22 +160,17 @@ class ServiceEntries:
         self.wanted = engine.derive_many("hosts that want addresses", self.admitted, self._wanted)
         self.diagnostics = engine.derive_many("service entry diagnostics", self.admitted, self._check)
 
-    def _admit(self, ctx: Context, _key: str, entry: ServiceEntry) -> ServiceEntry | None:
-        meta = entry.metadata
-        ours = labels.in_revision(meta.labels, self._mesh.of(ctx).revision)
-        return entry if ours and ctx.ask(self._mesh.selected, meta.namespace) else None
-
     def _check(self, ctx: Context, _key: str, entry: ServiceEntry) -> dict[str, Diagnostic]:
-        problems, namespace = check(entry), entry.metadata.namespace
+        where, namespace = name_of("ServiceEntry", entry), entry.metadata.namespace
+        problems = [*_check_spec(where, entry), *_check_endpoints(where, entry)]
         if entry.spec.export_to and (visibility := self._mesh.visibility(ctx, namespace)) != "NONE":
             limited_to = namespace if visibility == "NAMESPACE" else ""
-            where = name_of("ServiceEntry", entry)
             problems += check_export_to(where, "spec.exportTo", entry.spec.export_to, limited_to)
         return keyed(problems)
 
     def _wanted(self, _ctx: Context, _key: str, entry: ServiceEntry) -> dict[str, str]:
         return {
-            host: POOL
+            host: SERVICE_ENTRY_POOL
             for host in entry.spec.hosts
             if _usable_host(host) and allocatable(entry, host) and not status_addresses(entry, host)
         }
@@ -258,12 +239,9 @@ class ServiceEntries:
             return {}  # one unreadable address hides the whole entry, as in istiod
         addresses = tuple(address for address in own if address is not None)
         private = visibility == "NAMESPACE"
-        binding = self._waypoints.for_service(ctx, meta.namespace, meta.labels, private=private)
+        binding = self._waypoints.for_service(ctx, meta, private=private)
         waypoint = binding.waypoint
-        weight = CANARY_WEIGHT.read(meta)
-        weighted, canary = self._waypoints.weighted(
-            ctx, meta.namespace, meta.labels, weight, waypoint, private=private
-        )
+        weighted, canary = self._waypoints.weighted(ctx, meta, waypoint, private=private)
         ports = [port for port in spec.ports if _usable_port(port)]
         declared = ((port.number, protocols.declared(port.protocol)) for port in ports)
         of_tcp = tuple((number, protocol) for number, protocol in declared if protocol != "UDP")
@@ -293,8 +271,7 @@ class ServiceEntries:
                     subject_alt_names=spec.subject_alt_names,
                     waypoint=None if waypoint is None else waypoint.address,
                     load_balancing=balancing,
-                    ingress_use_waypoint=waypoint is not None
-                    and self._waypoints.ingress(ctx, meta.namespace, meta.labels),
+                    ingress_use_waypoint=waypoint is not None and self._waypoints.ingress(ctx, meta),
                     weighted_waypoints=weighted,
                     visibility=Visibility.NAMESPACE if private else Visibility.PUBLIC,
                 ),

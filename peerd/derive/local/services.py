@@ -21,7 +21,7 @@ from peerd.model.address import (
 )
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION
+from peerd.model.keys import DISTRIBUTION
 from peerd.model.kube.core import Service
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.problems.services import ServiceProblem
@@ -207,10 +207,9 @@ class Services:
             else:
                 addresses.append(NetworkAddress(network, address))
         ports, port_names, diagnostics = _ports(where, service)
-        binding = self._waypoints.for_service(ctx, meta.namespace, meta.labels)
+        binding = self._waypoints.for_service(ctx, meta)
         waypoint = binding.waypoint
-        weight = CANARY_WEIGHT.read(meta)
-        weighted, canary = self._waypoints.weighted(ctx, meta.namespace, meta.labels, weight, waypoint)
+        weighted, canary = self._waypoints.weighted(ctx, meta, waypoint)
         return ServiceInfo(
             service=WireService(
                 name=meta.name,
@@ -222,8 +221,7 @@ class Services:
                 load_balancing=_load_balancing(service, DISTRIBUTION.text(namespace)),
                 ip_families=_ip_families(spec.ip_families),
                 canonical=True,  # a ServiceEntry can override it only in its own namespace
-                ingress_use_waypoint=waypoint is not None
-                and self._waypoints.ingress(ctx, meta.namespace, meta.labels),
+                ingress_use_waypoint=waypoint is not None and self._waypoints.ingress(ctx, meta),
                 weighted_waypoints=weighted,
             ),
             source=SERVICE,

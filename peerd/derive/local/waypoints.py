@@ -22,7 +22,7 @@ from peerd.model.address import (
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import CANARY_WEIGHT, INBOUND_BINDING
 from peerd.model.kube.gateway import Gateway, GatewayClass, Listener
-from peerd.model.kube.meta import LabelSelector
+from peerd.model.kube.meta import LabelSelector, ObjectMeta
 from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record
 
@@ -131,7 +131,6 @@ class Waypoints:
         self, engine: Engine, mesh: Mesh, gateways: Input[str, Gateway], classes: Input[str, GatewayClass]
     ) -> None:
         self._mesh = mesh
-        self._namespaces = mesh.namespaces
         self._classes = classes
         self.table = engine.derive("waypoints", gateways, self._waypoint)
         self.diagnostics = engine.derive_many("waypoint diagnostics", gateways, self._diagnostics)
@@ -175,23 +174,17 @@ class Waypoints:
         if waypoint.attach_from == "All":
             return True
         if waypoint.attach_from == "Selector":
-            facts = ctx.get(self._namespaces, namespace)
             selector = waypoint.attach_selector
-            return selector is not None and selector.matches({} if facts is None else facts.labels)
+            return selector is not None and selector.matches(self._mesh.labels_of(ctx, namespace))
         return waypoint.namespace == namespace
 
     def named(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> str | None:
         """Return the waypoint that the object's label names, even if it is missing, or else the namespace."""
+        if keys.USE_WAYPOINT not in object_labels:
+            object_labels = self._mesh.labels_of(ctx, namespace)
         if object_labels.get(keys.USE_WAYPOINT) == "none":
             return None
-        label_names = (keys.USE_WAYPOINT, keys.USE_WAYPOINT_NAMESPACE)
-        name = _waypoint_name(object_labels, *label_names, namespace)
-        if name is None:
-            facts = ctx.get(self._namespaces, namespace)
-            if facts is None or facts.labels.get(keys.USE_WAYPOINT) == "none":
-                return None
-            name = _waypoint_name(facts.labels, *label_names, namespace)
-        return name
+        return _waypoint_name(object_labels, keys.USE_WAYPOINT, keys.USE_WAYPOINT_NAMESPACE, namespace)
 
     def _target(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> Binding:
         name = self.named(ctx, namespace, object_labels)
@@ -205,18 +198,16 @@ class Waypoints:
             return Binding(None, f"waypoint {name} does not allow namespace {namespace} (allowedRoutes)")
         return Binding(waypoint)
 
-    def for_service(
-        self, ctx: Context, namespace: str, service_labels: Mapping[str, str], *, private: bool = False
-    ) -> Binding:
+    def for_service(self, ctx: Context, meta: ObjectMeta, *, private: bool = False) -> Binding:
         """Return the waypoint of a Service or ServiceEntry.
 
         If *private* is true, other namespaces must not see the service. Such a service cannot use a waypoint
         in another namespace.
         """
-        if service_labels.get(keys.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
+        if meta.labels.get(keys.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
             return _UNBOUND
-        binding = _if_serves(self._target(ctx, namespace, service_labels), _SERVICE_TRAFFIC, "services")
-        return _if_in(binding, namespace) if private else binding
+        binding = _if_serves(self._target(ctx, meta.namespace, meta.labels), _SERVICE_TRAFFIC, "services")
+        return _if_in(binding, meta.namespace) if private else binding
 
     def for_workload(self, ctx: Context, namespace: str, workload_labels: Mapping[str, str]) -> Binding:
         """If the namespace's waypoint is for services only, report no waypoint and no problem."""
@@ -228,22 +219,14 @@ class Waypoints:
         name = workload_labels.get(keys.GATEWAY_NAME)
         return ctx.get(self.table, f"{namespace}/{name}") if name else None
 
-    def ingress(self, ctx: Context, namespace: str, service_labels: Mapping[str, str]) -> bool:
-        value = service_labels.get(keys.INGRESS_USE_WAYPOINT)
+    def ingress(self, ctx: Context, meta: ObjectMeta) -> bool:
+        value = meta.labels.get(keys.INGRESS_USE_WAYPOINT)
         if value is None:
-            facts = ctx.get(self._namespaces, namespace)
-            value = "" if facts is None else facts.labels.get(keys.INGRESS_USE_WAYPOINT, "")
+            value = self._mesh.labels_of(ctx, meta.namespace).get(keys.INGRESS_USE_WAYPOINT, "")
         return labels.is_true(value)
 
     def weighted(
-        self,
-        ctx: Context,
-        namespace: str,
-        service_labels: Mapping[str, str],
-        weight: str,
-        primary: Waypoint | None,
-        *,
-        private: bool = False,
+        self, ctx: Context, meta: ObjectMeta, primary: Waypoint | None, *, private: bool = False
     ) -> tuple[tuple[WeightedWaypoint, ...], Binding]:
         """Split traffic between *primary* (100 - weight) and its canary (weight).
 
@@ -253,13 +236,11 @@ class Waypoints:
         """
         if primary is None:
             return (), _UNBOUND
-        canary_labels = service_labels
-        if keys.USE_WAYPOINT not in service_labels:
-            facts = ctx.get(self._namespaces, namespace)
-            if facts is not None:
-                weight = weight or CANARY_WEIGHT.text(facts)
-                if keys.CANARY not in service_labels:
-                    canary_labels = facts.labels
+        namespace, canary_labels, weight = meta.namespace, meta.labels, CANARY_WEIGHT.read(meta)
+        if keys.USE_WAYPOINT not in meta.labels and (facts := ctx.get(self._mesh.namespaces, namespace)):
+            weight = weight or CANARY_WEIGHT.text(facts)
+            if keys.CANARY not in meta.labels:
+                canary_labels = facts.labels
         if canary_labels.get(keys.CANARY, "") in {"", "none"}:
             return (), _UNBOUND
         name = _waypoint_name(canary_labels, keys.CANARY, keys.CANARY_NAMESPACE, namespace) or ""

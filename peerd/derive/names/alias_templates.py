@@ -100,19 +100,16 @@ def accept_aliases(
 
 
 def _fill_in(pattern: str, service: TemplateValues) -> str | None:
-    is_complete = True
-
     def value(variable: re.Match[str]) -> str:
-        nonlocal is_complete
         word, mapping, key = variable.groups()
         if word is not None:
             return service.name if word == "service" else service.namespace
-        values = service.labels if mapping == "labels" else service.annotations
-        is_complete = is_complete and key in values
-        return values.get(key, "")
+        return (service.labels if mapping == "labels" else service.annotations)[key]
 
-    host = _VARIABLE.sub(value, pattern)
-    return host if is_complete else None
+    try:
+        return _VARIABLE.sub(value, pattern)
+    except KeyError:
+        return None
 
 
 def _expression(pattern: str, service: TemplateValues) -> str:

@@ -7,6 +7,7 @@ could get the same name, forbidden characters are replaced and a hash of the ori
 import hashlib
 import re
 
+from peerd.derive.names.alias_templates import is_label
 from peerd.model.generated import SECOND_PREFIX, SYNTHETIC_PREFIX
 from peerd.model.keys import ENTRY_LABEL
 
@@ -14,7 +15,6 @@ LOCAL = "svc"
 """If only some peers may serve a local host name, it gets a separate ServiceEntry with this *role* (D23)."""
 
 
-_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LONGEST_NAME = 253
 _LONGEST_VALUE = 63
 
@@ -28,7 +28,7 @@ def service_entry_name(namespace: str, name: str, role: str = "") -> str:
     name never collide.
     """
     parts = [part for part in (role, namespace, name) if part]
-    if all(map(_LABEL.fullmatch, parts)):
+    if all(map(is_label, parts)):
         return "autogen." + ".".join(parts)  # at most 199 characters
     while len(parts) < 3:
         parts.insert(0, "x")
@@ -54,7 +54,7 @@ def workload_entry_name(uid: str, cluster: str, namespace: str, name: str) -> st
         digest = hashlib.sha256(uid.encode()).hexdigest()[:12]
         plain = f"autogenflat.{cluster}.{namespace}.{name}.{digest}"
     parts = plain.split(".")
-    if len(plain) <= _LONGEST_NAME and all(map(_LABEL.fullmatch, parts)):
+    if len(plain) <= _LONGEST_NAME and all(map(is_label, parts)):
         return plain
     return _with_hash(parts, uid)
 

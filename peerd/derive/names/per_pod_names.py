@@ -44,6 +44,11 @@ def is_per_pod_or_cluster(name: str) -> bool:
     return "." in name
 
 
+def is_whole_export(scoped: ScopedService) -> bool:
+    """Return whether a service is exported. Its per-Pod names share its problems, so they do not count."""
+    return scoped.definition is not None and not is_per_pod_or_cluster(scoped.definition.name)
+
+
 def per_pod_hosts(name: str, namespace: str, whole: str, aliases: tuple[str, ...]) -> tuple[str, ...]:
     """Return the global host and the aliases of a per-Pod *name*, or nothing if one is too long for DNS.
 
@@ -186,7 +191,7 @@ class PerPodNames:
             return PerPodNameProblem.NameTooLong
         if selector or not self._mode.has_istiod:
             return None
-        has_named_port = any(target for _, target in whole.info.port_names)
+        has_named_port = whole.info.has_named_port
         return PerPodNameProblem.NameNeedsPortNumbers if has_named_port else IstiodProblem.NameOnlyForPeers
 
     def _by_pod(self, ctx: Context, _key: str, pod_hostnames: PerPodHostnames) -> dict[str, PodService]:

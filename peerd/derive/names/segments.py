@@ -1,5 +1,7 @@
 """The segment of this cluster, and the domains of global names (decision D25)."""
 
+from collections.abc import Iterator
+
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.names.alias_templates import AliasTemplate, check_template, is_host, valid_templates
@@ -98,13 +100,10 @@ def check_domain(domain: str, cluster_domain: str) -> str:
     return ""
 
 
-def _check_segment(segment: SegmentObject, cluster_domain: str) -> tuple[Diagnostic, ...]:
-    where, problems = name_of("Segment", segment), []
+def _check_segment(segment: SegmentObject, cluster_domain: str) -> Iterator[Diagnostic]:
+    where = name_of("Segment", segment)
     if problem := check_domain(segment.spec.domain, cluster_domain):
-        problems.append(NameProblem.SegmentDomainInvalid(where, "spec.domain", problem))
+        yield NameProblem.SegmentDomainInvalid(where, "spec.domain", problem)
     for position, alias in enumerate(segment.spec.aliases):
         if problem := check_template(alias.pattern):
-            problems.append(
-                NameProblem.AliasTemplateInvalid(where, f"spec.aliases[{position}].pattern", problem)
-            )
-    return tuple(problems)
+            yield NameProblem.AliasTemplateInvalid(where, f"spec.aliases[{position}].pattern", problem)

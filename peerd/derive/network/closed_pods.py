@@ -11,7 +11,7 @@ from itertools import islice
 from typing import Any
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
-from peerd.derive.exports.summaries import waypoint_services, waypoints_of
+from peerd.derive.exports.summaries import waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
@@ -119,7 +119,7 @@ class ClosedPods:
             return []
         if info.service.has_waypoint:
             names = self._given.global_services
-            services = (key for each in waypoints_of(info) for key in waypoint_services(ctx, names, each))
+            services = (key for each in waypoints_of(info) for key in names.waypoint_services(ctx, each))
             groups = [group for key in services for group in ends.of_service(ctx, key)]
             return [ends.of_group(ctx, group) for group in groups]
         return self._pods(ctx, info)

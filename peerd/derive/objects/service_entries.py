@@ -28,7 +28,6 @@ from peerd.derive.names.generated_names import (
 )
 from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
-from peerd.derive.names.segments import Segments
 from peerd.derive.objects.placement import EntryPlacement, EntryPlacements
 from peerd.model import keys
 from peerd.model.federation import FederatedPort
@@ -100,14 +99,12 @@ class GlobalServiceEntries(ABC):
         self,
         engine: Engine,
         given: GivenWorkloads,
-        segments: Segments,
         placement: EntryPlacements,
         *joined: Collection[str, Any],
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
-        self._segments = segments
-        self._namespaces = given.inputs.namespaces
+        self._given = given
         self._objects = given.inputs.services
         self._global_services = given.global_services
         self._hostnames = given.hostnames
@@ -142,7 +139,7 @@ class GlobalServiceEntries(ABC):
             return EntryHost(service, LOCAL, name)
         role, is_alias = alias_role(name.namespace, name.name, name.host), not name.host.startswith(prefix)
         closed = name.own and ctx.same(self._global_services.closed.names) is not None
-        is_main = not is_alias and role == self._segments.of(ctx).domain
+        is_main = not is_alias and role == self._given.segments.of(ctx).domain
         return EntryHost(service, "" if is_main else role, name, is_alias, closed)
 
     def _entries_of_service(self, ctx: Context, service: str, hosts: tuple[EntryHost, ...]) -> EntryGroup:
@@ -278,12 +275,11 @@ class GlobalServiceEntries(ABC):
         """
         if local is None or local.service.waypoint is None:
             return ((keys.USE_WAYPOINT, "none"),), {}
-        meta = self._global_services.protections.metadata_of(ctx, local)
+        meta = self._given.metadata_of(ctx, local)
         all_labels, weight = {} if meta is None else meta.labels, CANARY_WEIGHT.read(meta)
         is_elsewhere = placement.namespace != local.object.namespace
         if is_elsewhere and keys.USE_WAYPOINT not in all_labels:
-            facts = ctx.get(self._namespaces, local.object.namespace)
-            all_labels = {**({} if facts is None else facts.labels), **all_labels}
+            all_labels = {**self._mesh.labels_of(ctx, local.object.namespace), **all_labels}
         bound = {label: all_labels[label] for label in _WAYPOINT_LABELS if label in all_labels}
         if is_elsewhere:
             bound.setdefault(keys.USE_WAYPOINT_NAMESPACE, local.object.namespace)

@@ -8,9 +8,7 @@ from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.model.address import IPFamilies, ip_text
 from peerd.model.generated import GeneratedServiceImport
-
-_API_SERVER = "default/kubernetes"
-"""Every cluster has this Service. Its address shows which IP family all Pods have."""
+from peerd.model.mesh import API_SERVER
 
 
 class ServiceImports:
@@ -54,7 +52,8 @@ class ServiceImports:
 
         A gateway spreads requests over all addresses, and requests to an unsupported family would fail.
         """
-        service, api_server = ctx.same(self._global_services.wire), ctx.get(self._objects, _API_SERVER)
+        service, api_server = ctx.same(self._global_services.wire), ctx.get(self._objects, API_SERVER)
+        # Every cluster has that Service. Its address shows which IP family all Pods have.
         is_ipv6 = api_server is not None and ":" in api_server.spec.cluster_ip
         if name.ip_family:
             is_ipv6 = name.ip_family is IPFamilies.IPV6_ONLY

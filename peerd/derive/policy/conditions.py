@@ -6,7 +6,7 @@ same attribute and values.
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from ipaddress import ip_network
+from ipaddress import IPv4Network, IPv6Network, ip_network
 
 import msgspec
 
@@ -63,13 +63,15 @@ class Condition(Record, frozen=True):
         text = _in_one_case(self.attribute, text)
         return any(self._matches(value, text) for value in self.values)
 
-    def overlaps(self, block: str) -> bool:
-        """Return whether any value has an address of the CIDR *block*."""
+    def blocks(self) -> Iterator[IPv4Network | IPv6Network]:
+        """Yield the values that are addresses or CIDR blocks."""
         for value in self.values:
             with suppress(ValueError):
-                if ip_network(value, strict=False).overlaps(ip_network(block, strict=False)):
-                    return True
-        return False
+                yield ip_network(value, strict=False)
+
+    def overlaps(self, block: str) -> bool:
+        """Return whether any value has an address of the CIDR *block*."""
+        return any(each.overlaps(ip_network(block, strict=False)) for each in self.blocks())
 
     def _matches(self, pattern: str, text: str) -> bool:
         start, star, end = pattern.partition("*")

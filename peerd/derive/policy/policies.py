@@ -3,7 +3,7 @@
 authorization.py converts one AuthorizationPolicy, and peer_authentication.py converts one PeerAuthentication.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 
 from peerd.derive import labels
 from peerd.derive.given import Given
@@ -97,14 +97,8 @@ class Policies:
         self.diagnostics = (
             *(self._services.diagnostics if self._services else ()),
             engine.derive_many("trust domain diagnostics", self._domains, self._unused_alias),
-            engine.derive_many(
-                "authorization policy diagnostics",
-                converted,
-                lambda _ctx, _key, info: keyed(info.diagnostics),
-            ),
-            engine.derive_many(
-                "peer authentication diagnostics", derived, lambda _ctx, _key, info: keyed(info.diagnostics)
-            ),
+            engine.derive_many("authorization policy diagnostics", converted, _problems),
+            engine.derive_many("peer authentication diagnostics", derived, _problems),
         )
 
     def at(self, ctx: Context, namespace: str, listed: Iterable[str]) -> list[Authorization]:
@@ -124,10 +118,6 @@ class Policies:
     def domains(self, ctx: Context) -> TrustDomains:
         return ctx.get(self._domains, ONLY) or TrustDomains(self._mesh.of(ctx).identity_domain)
 
-    def is_ours(self, ctx: Context, namespace: str, marks: Mapping[str, str]) -> bool:
-        is_ours = labels.in_revision(marks, self._mesh.of(ctx).revision)
-        return is_ours and ctx.ask(self._mesh.selected, namespace)
-
     def _trust_domains(self, ctx: Context, _key: str, mesh: MeshFacts) -> TrustDomains:
         own = mesh.identity_domain
         is_peers = own != DEFAULT_DOMAIN and bool(ctx.find(self._links, DEFAULT_DOMAIN))
@@ -141,28 +131,25 @@ class Policies:
         return keyed([PolicyProblem.TrustDomainAliasUnused(*place, domains.own)])
 
     def _authorization(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> PolicyInfo | None:
-        if not self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels):
+        if not self._mesh.is_ours(ctx, policy.metadata):
             return None
         record, problems = (None, ()) if policy.spec.references else self._convert(ctx, policy)
         problems = (*problems, *_not_for_the_mesh(name_of("AuthorizationPolicy", policy), self._mesh.of(ctx)))
         return PolicyInfo(record, selector_of(policy), problems)
 
     def _convert(self, ctx: Context, policy: AuthorizationPolicy) -> Converted:
-        if not self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels):
+        if not self._mesh.is_ours(ctx, policy.metadata):
             return None, ()
         root = self._mesh.of(ctx).config.root_namespace
         is_strict = self._given.settings.lacks_istiod and not is_dry_run(policy)
         return convert_policy(policy, root, self.domains(ctx), is_strict=is_strict)
 
-    def _admit(self, ctx: Context, _key: str, policy: PeerAuthentication) -> PeerAuthentication | None:
-        ours = self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels)
-        return policy if ours and not policy.spec.doubtful else None
+    def _admit(self, ctx: Context, key: str, policy: PeerAuthentication) -> PeerAuthentication | None:
+        return None if policy.spec.doubtful else self._mesh.admit(ctx, key, policy)
 
     def _doubtful(self, ctx: Context, _key: str, policy: PeerAuthentication) -> dict[str, PolicyInfo]:
         """Refuse plaintext if a part of *policy* cannot be read, whatever other policies say."""
-        if not policy.spec.doubtful or not self.is_ours(
-            ctx, policy.metadata.namespace, policy.metadata.labels
-        ):
+        if not policy.spec.doubtful or not self._mesh.is_ours(ctx, policy.metadata):
             return {}
         record = refuse_plaintext(policy, self._mesh.of(ctx).config.root_namespace)
         return {record.resource_name: PolicyInfo(record, selector_of(policy), ())}
@@ -219,6 +206,10 @@ def _not_for_the_mesh(where: str, mesh: MeshFacts) -> tuple[Diagnostic, ...]:
 
 def _sent(_ctx: Context, _key: str, info: PolicyInfo) -> dict[str, Authorization]:
     return {} if info.policy is None else {info.policy.resource_name: info.policy}
+
+
+def _problems(_ctx: Context, _key: str, info: PolicyInfo) -> dict[str, Diagnostic]:
+    return keyed(info.diagnostics)
 
 
 def _inexact(_ctx: Context, _key: str, info: PolicyInfo) -> dict[str, bool]:

@@ -14,13 +14,12 @@ from msgspec.structs import asdict, replace
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels, SelectorIndex
-from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
-from peerd.derive.policy.targets import GATEWAY, GATEWAY_CLASS, WAYPOINT_CLASS, Place, places_of
+from peerd.derive.local.services import SERVICE, ServiceInfo
+from peerd.derive.policy.targets import GATEWAY, GATEWAY_CLASS, WAYPOINT_CLASS, Place, entry_target, places_of
 from peerd.derive.problems import keyed, some_of
 from peerd.limits import COMPARED_RULES, hit
 from peerd.model.authorization import Action, Authorization, Clause, Match, PolicyScope, Rule
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import GENERATED_PREFIX
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.problems.policies import PolicyProblem
 from peerd.model.record import Record
@@ -94,14 +93,11 @@ class ServicePolicies:
 
     def _places(self, ctx: Context, info: ServiceInfo) -> Iterator[Place]:
         """Yield the targets whose policies a waypoint would apply to a service, by any of its names."""
-        given, namespace, name = self._given, info.object.namespace, info.object.name
-        yield Place(info.source, namespace, name)
-        yield Place(SERVICE_ENTRY, namespace, f"{GENERATED_PREFIX}.{namespace}.{name}")  # of its global name
-        inputs, key = given.inputs, str(info.object)
-        own = (
-            ctx.get(inputs.services, key) if info.source == SERVICE else ctx.get(inputs.service_entries, key)
-        )
-        if waypoint := given.waypoints.named(ctx, namespace, own.metadata.labels if own else {}):
+        given, namespace = self._given, info.object.namespace
+        yield Place(info.source, namespace, info.object.name)
+        yield entry_target(info.object)
+        own = given.metadata_of(ctx, info)
+        if waypoint := given.waypoints.named(ctx, namespace, own.labels if own else {}):
             home, _, gateway = waypoint.partition("/")
             yield Place(GATEWAY, home, gateway)
             yield Place(GATEWAY_CLASS, given.mesh.of(ctx).config.root_namespace, WAYPOINT_CLASS)

@@ -5,10 +5,11 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from peerd.derive import labels
+from peerd.derive.names.generated_names import service_entry_name
 from peerd.model.authorization import PolicyScope
 from peerd.model.keys import DRY_RUN
 from peerd.model.kube.istio import AuthorizationPolicy, PeerAuthentication
-from peerd.model.kube.meta import TargetReference
+from peerd.model.kube.meta import ObjectKey, TargetReference
 
 PODS = "Pod"
 GATEWAY, GATEWAY_CLASS = "Gateway", "GatewayClass"
@@ -78,6 +79,11 @@ def host_targets(host: str, namespace: str) -> list[Place]:
 def _wildcard_targets(domain: tuple[str, ...], namespace: str) -> tuple[Place, ...]:
     """Return the wildcards over a *domain*. Services share them, because the engine stores each look-up."""
     return tuple(Place(HOSTNAME, namespace, ".".join(("*", *domain[at:]))) for at in range(len(domain) + 1))
+
+
+def entry_target(service: ObjectKey) -> Place:
+    """Return the generated ServiceEntry of a service's global name."""
+    return Place("ServiceEntry", service.namespace, service_entry_name(service.namespace, service.name))
 
 
 def entry_reference(name: str) -> str:

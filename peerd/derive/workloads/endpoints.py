@@ -89,12 +89,13 @@ def ports_in(workload: Workload, service: str) -> frozenset[int]:
     return frozenset(port.service_port for entry in entries for port in entry.ports)
 
 
-def pod_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:
+def pod_ports(info: ServiceInfo, named: Mapping[str, int], *, of_entry: bool = False) -> ServicePorts:
     """Return a Pod's ports in a service.
 
     If a Service's `targetPort` is a name, that name is looked up in the containers' ports. If no container
     has it, the service port is left out. A ServiceEntry's port maps to the container port of the same name,
-    or else to its own target port (§4.3).
+    or else to its own target port (§4.3). So does a Service's port if *named* is the port map *of_entry*: of
+    a WorkloadEntry or an inline endpoint.
     """
     ports: list[Port] = []
     for port, (name, target_name) in zip(info.service.ports, info.port_names, strict=True):
@@ -103,26 +104,8 @@ def pod_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:
             if target_name not in named:
                 continue
             target = named[target_name]
-        elif info.source != SERVICE and name in named:
+        elif (of_entry or info.source != SERVICE) and name in named:
             target = named[name]
-        ports.append(Port(port.service_port, target))
-    return ServicePorts(info.key, tuple(ports))
-
-
-def entry_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:
-    """Return the ports that a WorkloadEntry or an inline endpoint has in a service.
-
-    Each number comes from the endpoint's port map *named*, or else from the service's target port. If a
-    Service's `targetPort` is a name that is not in the map, the port is left out (wire-contract §4.3).
-    """
-    ports: list[Port] = []
-    for port, (name, target_name) in zip(info.service.ports, info.port_names, strict=True):
-        if target_name:
-            if target_name not in named:
-                continue
-            target = named[target_name]
-        else:
-            target = named.get(name, port.target_port)
         ports.append(Port(port.service_port, target))
     return ServicePorts(info.key, tuple(ports))
 

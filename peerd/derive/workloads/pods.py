@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.pod_facts import PodFacts, pod_uid
+from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import SERVICE, hostname
 from peerd.derive.workloads.endpoints import Endpoints, pod_ports
 from peerd.derive.workloads.reused_addresses import ReusedAddresses
@@ -31,11 +31,7 @@ class Pods:
         self._localities = given.inputs.localities
         self._endpoints = endpoints
         self._slices = slices
-        self._reused = ReusedAddresses(
-            engine,
-            given.own_addresses,
-            lambda pod: pod_uid(given.settings.cluster_id, pod.shape.namespace, pod.name),
-        )
+        self._reused = ReusedAddresses(engine, given.own_addresses, self._cluster)
         self._names = endpoints.global_services.per_pod.of_pod
         joined = (slices.of_pod, self._reused.lost, self._names)
         self.wire = engine.derive("pod workloads", given.inputs.pods, self._workload, joined=joined)

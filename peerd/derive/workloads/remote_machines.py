@@ -14,18 +14,11 @@ from peerd.derive.imports.network_gateways import gateway_workload
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.limits import MACHINE_NETWORKS, hit
-from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Service, Workload
+from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Service
 from peerd.model.federation import FederatedService, NetworkGateway, PeerInfo
 from peerd.model.keys import MACHINES, REDIRECTION
 from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.record import Record
-
-
-class Networks(Record, frozen=True):
-    """The networks that have machines, except our own network."""
-
-    names: tuple[str, ...]
 
 
 class RemoteMachines:
@@ -36,26 +29,23 @@ class RemoteMachines:
 
     def __init__(self, engine: Engine, given: Given, *, info: Collection[str, PeerInfo]) -> None:
         self._mesh = given.mesh
-        self._namespaces = given.inputs.namespaces
         machines = engine.derive("machines in other networks", given.inputs.workload_entries, self._network)
         all_machines = engine.index("all machines in other networks", machines, lambda _key, _name: (ONLY,))
-        self._networks = engine.derive(
-            "networks of machines", all_machines, lambda _ctx, _key, names: _networks(names)
-        )
+        self._networks = engine.derive("networks of machines", all_machines, _networks)
         self._networks.common = True  # every global service reads this table
         self._own_gateways = engine.derive("own gateway address for machines", info, self._find_own_gateway)
         self.gateways = engine.derive_many(
             "own gateways for machines",
             self._own_gateways,
-            lambda _ctx, _key, own_gateway: own_gateway.workloads,
+            lambda _ctx, _key, own: {each.uid: each for each in map(gateway_workload, own)},
         )
 
     def gateway(self, ctx: Context, network: str) -> GatewayAddress | None:
         """Return the address of our own gateway, if *network* is ours and there are machines elsewhere."""
         if network != self._mesh.of(ctx).network:
             return None
-        own_gateway = ctx.get(self._own_gateways, ONLY)
-        return None if own_gateway is None else own_gateway.address
+        own = ctx.find(self._own_gateways, ONLY)
+        return own[0].address if own else None
 
     def services(
         self,
@@ -80,7 +70,7 @@ class RemoteMachines:
                     *service.addresses,
                     *(
                         NetworkAddress(network, own.address)
-                        for network in networks.names
+                        for network in networks
                         for own in service.addresses
                     ),
                 ),
@@ -96,11 +86,9 @@ class RemoteMachines:
         network, meta = entry.spec.network, entry.metadata
         if not network or REDIRECTION.read(meta) != "enabled" or network == self._mesh.of(ctx).network:
             return None
-        namespace = ctx.get(self._namespaces, meta.namespace)
-        allowed = MACHINES.read(namespace)
-        return network if allowed else None
+        return network if MACHINES.read(ctx.get(self._mesh.namespaces, meta.namespace)) else None
 
-    def _find_own_gateway(self, ctx: Context, _key: str, info: PeerInfo) -> "_OwnGateway | None":
+    def _find_own_gateway(self, ctx: Context, _key: str, info: PeerInfo) -> tuple[NetworkGateway, ...] | None:
         if ctx.get(self._networks, ONLY) is None:
             return None
         gateways = []
@@ -123,21 +111,12 @@ class RemoteMachines:
                     cluster=info.cluster,
                 )
             )
-        if not gateways:
-            return None
-        workloads = (gateway_workload(gateway) for gateway in gateways)
-        return _OwnGateway(gateways[0].address, {workload.uid: workload for workload in workloads})
+        return tuple(gateways) or None
 
 
-class _OwnGateway(Record, frozen=True):
-    """Our own gateway: its first address (used for `network_gateway`) and its Workloads by uid."""
-
-    address: GatewayAddress
-    workloads: dict[str, Workload]
-
-
-def _networks(networks: tuple[str, ...]) -> Networks:
+def _networks(_ctx: Context, _key: str, networks: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the networks that have machines, except our own network."""
     names = sorted(set(networks))
     if len(names) > MACHINE_NETWORKS.value:
         hit(MACHINE_NETWORKS)
-    return Networks(tuple(names[: MACHINE_NETWORKS.value]))
+    return tuple(names[: MACHINE_NETWORKS.value])

@@ -7,25 +7,23 @@ This is only a guess: after a reboot, an older Pod may start with the address th
 the former owner keeps its workload, without which its ztunnel would refuse each of its calls and DNS queries.
 """
 
-from collections.abc import Callable
-
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.own_addresses import OwnAddresses
-from peerd.derive.local.pod_facts import PodFacts
+from peerd.derive.local.pod_facts import PodFacts, pod_uid
 
 _TERMINATING, _NOT_READY, _READY = range(3)
 
 
 class ReusedAddresses:
-    """`lost` has a record for each Pod that lost an address to another Pod. *uid* gives the key of a Pod."""
+    """`lost` has a record for each Pod that lost an address to another Pod."""
 
-    def __init__(self, engine: Engine, own: OwnAddresses, uid: Callable[[PodFacts], str]) -> None:
+    def __init__(self, engine: Engine, own: OwnAddresses, cluster: str) -> None:
         self._nodes = own.nodes
         shared = engine.filter("addresses of several Pods", (own.pods,), lambda pods: len(pods) > 1)
         losers = engine.derive_many(
             "former owners of addresses",
             shared,
-            lambda _ctx, address, pods: {(uid(pod), address): address for pod in _former_owners(pods)},
+            lambda _ctx, address, pods: {(uid, address): address for uid in _former_owners(cluster, pods)},
         )
         self.lost = engine.index("lost addresses by Pod", losers, lambda key, _address: (key[0],))
 
@@ -41,8 +39,8 @@ class ReusedAddresses:
         return False
 
 
-def _former_owners(sharing: tuple[PodFacts, ...]) -> list[PodFacts]:
-    """Return the Pods that have lost an address which they share.
+def _former_owners(cluster: str, sharing: tuple[PodFacts, ...]) -> list[str]:
+    """Return the uids of the Pods that have lost an address which they share.
 
     A Pod loses to a newer Pod in the same or a better state. A terminating Pod loses to any ready Pod.
 
@@ -59,7 +57,7 @@ def _former_owners(sharing: tuple[PodFacts, ...]) -> list[PodFacts]:
             return True
         return pod.terminating and (newest[_READY] is not None or newest[_NOT_READY] == pod.created)
 
-    return list(filter(loses, pods))
+    return [pod_uid(cluster, pod.shape.namespace, pod.name) for pod in pods if loses(pod)]
 
 
 def _state(pod: PodFacts) -> int:

@@ -9,10 +9,10 @@ from peerd.derive.addresses import parse_address
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.entry_facts import is_healthy, merged_labels, runs_sidecar
-from peerd.derive.local.service_entries import most_endpoints, resolution_of
+from peerd.derive.local.service_entries import check_endpoint, most_endpoints, resolution_of
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, valid_port
 from peerd.derive.problems import keyed, name_of
-from peerd.derive.workloads.endpoints import Endpoints, entry_ports
+from peerd.derive.workloads.endpoints import Endpoints, Routes, pod_ports
 from peerd.limits import ENTRY_PORTS, hit
 from peerd.model import keys
 from peerd.model.address import (
@@ -48,21 +48,6 @@ def capacity(spec: WorkloadEntrySpec) -> int | None:
     return spec.weight if 0 < spec.weight < 1 << 32 else None
 
 
-def check(entry: WorkloadEntry) -> tuple[Diagnostic, ...]:
-    where = name_of("WorkloadEntry", entry)
-    spec = entry.spec
-    problems = [
-        ServiceProblem.PortInvalid(where, f"spec.ports[{name}]", number)
-        for name, number in spec.ports.items()
-        if not valid_port(number)
-    ]
-    if not 0 <= spec.weight < 1 << 32:
-        problems.append(ServiceProblem.WeightInvalid(where, "spec.weight", spec.weight))
-    if not spec.address and not spec.network:
-        problems.append(ServiceProblem.WorkloadWithoutAddress(where, "spec.address"))
-    return tuple(problems)
-
-
 class Written(Record, frozen=True):
     """A workload as its owner wrote it, with its creation time."""
 
@@ -94,10 +79,9 @@ class WorkloadEntries:
 
     def __init__(self, engine: Engine, given: GivenNames, endpoints: Endpoints) -> None:
         self._cluster = given.settings.cluster_id
-        self._mesh = given.mesh
         self._has_istiod = given.settings.mode.has_istiod
         self._endpoints = endpoints
-        admitted = engine.derive("workload entries", given.inputs.workload_entries, self._admit)
+        admitted = engine.derive("workload entries", given.inputs.workload_entries, given.mesh.admit)
         entries_written = engine.derive_many("written entry workloads", admitted, self._entry)
         # Endpoints are derived one by one, because a ServiceEntry may have thousands of endpoints, and each
         # endpoint serves all hosts of the entry.
@@ -108,18 +92,14 @@ class WorkloadEntries:
         self.written = (entries_written, endpoints_written)
         self.diagnostics = engine.derive_many("workload entry diagnostics", admitted, self._diagnostics)
 
-    def _admit(self, ctx: Context, _key: str, entry: WorkloadEntry) -> WorkloadEntry | None:
-        ours = labels.in_revision(entry.metadata.labels, self._mesh.of(ctx).revision)
-        return entry if ours and ctx.ask(self._mesh.selected, entry.metadata.namespace) else None
-
     def _diagnostics(self, ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Diagnostic]:
-        problems = list(check(entry))
-        routes = self._endpoints.routes(ctx, entry.metadata.namespace, merged_labels(entry))
-        if routes.problem:
+        where = name_of("WorkloadEntry", entry)
+        problems = list(check_endpoint(where, "spec", entry.spec))
+        if not entry.spec.address and not entry.spec.network:
+            problems.append(ServiceProblem.WorkloadWithoutAddress(where, "spec.address"))
+        if problem := self._endpoints.routes(ctx, entry.metadata.namespace, merged_labels(entry)).problem:
             field = f"metadata.labels[{keys.USE_WAYPOINT}]"
-            problems.append(
-                ServiceProblem.WaypointBypassed(name_of("WorkloadEntry", entry), field, routes.problem)
-            )
+            problems.append(ServiceProblem.WaypointBypassed(where, field, problem))
         return keyed(problems)
 
     def _entry(self, ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Written]:
@@ -131,11 +111,10 @@ class WorkloadEntries:
         workload = self._workload(
             ctx,
             uid=uid,
-            name=meta.name,
             meta=meta,
             spec=spec,
             own_labels=all_labels,
-            waypoint_labels=all_labels,
+            routes=self._endpoints.routes(ctx, meta.namespace, all_labels),
             workload_name=name,
             services=self._services(
                 ctx, self._endpoints.services(ctx, meta.namespace, frozen), usable_ports(spec)
@@ -200,11 +179,12 @@ class WorkloadEntries:
         workload = self._workload(
             ctx,
             uid=uid,
-            name=meta.name,
             meta=meta,
             spec=inline.spec,
             own_labels=meta.labels,
-            waypoint_labels=None if inline.host else inline.spec.labels,
+            routes=Routes()
+            if inline.host
+            else self._endpoints.routes(ctx, meta.namespace, inline.spec.labels),
             workload_name=meta.name,
             services=common.services,
             policies=common.policies,
@@ -214,7 +194,8 @@ class WorkloadEntries:
     def _services(
         self, ctx: Context, infos: Iterable[ServiceInfo], ports: Mapping[str, int]
     ) -> tuple[ServicePorts, ...]:
-        entries = tuple(entry_ports(info, ports) for info in sorted(infos, key=lambda info: info.key))
+        in_order = sorted(infos, key=lambda info: info.key)
+        entries = tuple(pod_ports(info, ports, of_entry=True) for info in in_order)
         return self._endpoints.global_services.expand(ctx, entries)
 
     def _workload(
@@ -222,11 +203,10 @@ class WorkloadEntries:
         ctx: Context,
         *,
         uid: str,
-        name: str,
         meta: ObjectMeta,
         spec: WorkloadEntrySpec,
         own_labels: Mapping[str, str],
-        waypoint_labels: Mapping[str, str] | None,
+        routes: Routes,
         workload_name: str,
         services: tuple[ServicePorts, ...],
         policies: tuple[str, ...],
@@ -236,12 +216,9 @@ class WorkloadEntries:
         address = parse_address(spec.address)
         native = labels.speaks_hbone_itself(own_labels)
         hbone = native or REDIRECTION.read(meta) == "enabled"
-        routes = (
-            None if waypoint_labels is None else self._endpoints.routes(ctx, meta.namespace, waypoint_labels)
-        )
         return Workload(
             uid=uid,
-            name=name,
+            name=meta.name,
             namespace=meta.namespace,
             addresses=() if address is None else (address,),
             hostname=spec.address if address is None else "",
@@ -249,7 +226,7 @@ class WorkloadEntries:
             tunnel_protocol=TunnelProtocol.HBONE if hbone else TunnelProtocol.NONE,
             trust_domain=mesh.trust_domain,
             service_account=spec.service_account,
-            waypoint=None if routes is None else routes.waypoint,
+            waypoint=routes.waypoint,
             canonical_name=labels.canonical_name(own_labels, workload_name),
             canonical_revision=labels.canonical_revision(own_labels),
             workload_name=workload_name,
@@ -258,7 +235,7 @@ class WorkloadEntries:
             cluster_id=self._cluster,
             network_gateway=self._endpoints.gateway(ctx, network),
             services=services,
-            application_tunnel=None if routes is None else routes.tunnel,
+            application_tunnel=routes.tunnel,
             locality=split_locality(spec.locality),
             capacity=capacity(spec),
             sidecar=labels.has_sidecar(own_labels),

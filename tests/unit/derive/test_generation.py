@@ -30,7 +30,7 @@ GLOBAL_HOST, LOCAL_HOST = "reviews.shop.mesh.internal", "reviews.shop.svc.cluste
 USES_WAYPOINT = {"istio.io/use-waypoint": "wp"}
 OWN_SELECTOR = (("app", "reviews"),)
 REMOTE_POD, OWN_POD = pod("reviews-1", "reviews", "10.9.0.1"), pod("reviews-1", "reviews", "10.1.0.1")
-ALONE = RunMode.STANDALONE  # only there can names share an entry, and selectors conflict
+ALONE = RunMode.STANDALONE  # only there can names share an entry
 
 
 def east_with(*objects, mode=RunMode.ADDON):
@@ -59,11 +59,6 @@ def entries(cluster):
 def reviews(cluster):
     """Return the entry of the global name."""
     return entries(cluster)["autogen.shop.reviews"]
-
-
-def private(name):
-    """Return the selector that finds only endpoints made for this entry."""
-    return ((ENTRY_LABEL, f"autogen.shop.{name}"),)
 
 
 def endpoints(cluster):
@@ -117,52 +112,14 @@ def test_a_namespace_that_istiod_does_not_discover_has_no_entries():
     assert reviews(linked(mesh, system("east", {"mesh": "on"}))).namespace == "istio-system"
 
 
-def test_if_selectors_overlap_the_wider_one_is_used():
-    """The selector of `reviews` also matches the Pods of `v1`."""
-    own = [
-        service("reviews", GLOBAL),
-        service("v1", GLOBAL, selector={"app": "reviews", "version": "v1"}),
-    ]
-    exported = [service("v1", GLOBAL), service("reviews", GLOBAL), pod("v1-1", "v1", "10.9.0.2"), REMOTE_POD]
-    east = linked(*own, to=peer(*exported), mode=ALONE)
+@pytest.mark.parametrize("mode", [RunMode.ADDON, ALONE])
+def test_services_whose_selectors_overlap_keep_them(mode):
+    """The selector of `reviews` also matches the Pods of `v1`, and `twin` has the same one."""
+    selectors = {"v1": {"app": "reviews", "version": "v1"}, "twin": {"app": "reviews"}}
+    others = (service(name, GLOBAL, selector=selector) for name, selector in selectors.items())
+    east = east_with(service("reviews", GLOBAL), *others, mode=mode)
     assert reviews(east).selector == OWN_SELECTOR
-    assert entries(east)["autogen.shop.v1"].selector == private("v1")
-
-
-DB, DB_POD = service("db", GLOBAL), pod("db-1", "db", "10.9.0.1")
-YOUNGER = "2026-02-01T00:00:00Z"
-
-
-def twin(**more):
-    """Return a Service that selects the same Pods as `db`."""
-    return service("a", GLOBAL, selector={"app": "db"}, **more)
-
-
-def test_services_with_equal_selectors_keep_them():
-    """The same clusters export both Services with the same accounts, so their endpoints are equal."""
-    own = [DB, twin(created=YOUNGER, ports=(81,)), pod("db-1", "db", "10.1.0.1")]
-    for order in (own, own[::-1]):
-        east = east_with(NORTH_LINK, *order, mode=ALONE)
-        for name in ("west", "north"):
-            east.pull(name, peer(DB, twin(ports=(81,)), DB_POD, name=name))
-        assert {each.selector for each in entries(east).values()} == {(("app", "db"),)}
-        assert east.problems("Service/shop/a") == east.problems("Service/shop/db") == []
-
-
-@pytest.mark.parametrize(
-    "west",
-    [[DB, DB_POD], [DB, DB_POD, service("a", GLOBAL), pod("a-1", "a", "10.9.0.2")]],
-    ids=["only one is exported", "other accounts"],
-)
-def test_of_services_with_equal_selectors_but_other_exports_the_oldest_keeps_its_selector(west):
-    """The two Services have different endpoints in west, so the newer one gets no local endpoints."""
-    own = [DB, twin(created=YOUNGER)]
-    for order in (own, own[::-1]):
-        east = east_with(*order, mode=ALONE)
-        assert len({each.selector for each in entries(east).values()}) == 1, "no peer exports them yet"
-        east.pull("west", peer(*west))
-        assert entries(east)["autogen.shop.db"].selector == (("app", "db"),)
-        assert entries(east)["autogen.shop.a"].selector == private("a")
+    assert {name: dict(entries(east)[f"autogen.shop.{name}"].selector) for name in selectors} == selectors
 
 
 def user_entry(name, host, app="db", **spec):
@@ -181,7 +138,6 @@ def test_a_users_service_entry_gains_no_endpoint():
     own = [service("reviews", GLOBAL), user_entry("theirs", "a.example.org", "reviews")]
     (workload,) = endpoints(linked(*own))
     assert "app" not in dict(workload.labels)
-    assert reviews(linked(*own, mode=ALONE)).selector == private("reviews")
 
 
 @pytest.mark.provokes("LocalEndpointsLeftOut")

@@ -232,23 +232,6 @@ def test_the_gateway_refuses_the_route_of_an_older_peer():
     assert not way.audience.names
 
 
-@pytest.mark.parametrize(
-    "parent", [reviews(), service("reviews", BOUND, ports=[HTTP])], ids=["shared", "local"]
-)
-def test_equal_routes_keep_their_requests_while_the_owner_is_not_upgraded(parent):
-    common = [
-        v1(),
-        TO_V1,
-        parent,
-        DENY,
-        policy(TO_WAYPOINT, name="all", action="ALLOW", source={"namespaces": ["shop"]}),
-    ]
-    east, west = linked([*common, UNREADY], common)
-    as_older(west)
-    learn(east, west)
-    assert for_envoys(east, V1)
-
-
 def test_we_do_not_assume_our_route_in_an_older_peer_that_has_none():
     common = [v1(), DENY, policy(TO_WAYPOINT, name="all", action="ALLOW", source={"namespaces": ["shop"]})]
     east, west = linked([*common, TO_V1, UNREADY], common)

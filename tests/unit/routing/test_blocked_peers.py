@@ -114,7 +114,7 @@ def test_a_fail_over_judges_no_policy_again():
         mesh.east.world.engine.runs = 0
         with patch("peerd.derive.network.ends.find_drops") as judge:
             mesh.probed("west", FAILING)
-        return mesh.east.world.transformations, judge.call_count
+        return mesh.east.world.engine.runs, judge.call_count
 
     assert work(wall("backup"), wall("client", {})) == work()
 

@@ -2,12 +2,14 @@
 
 import pytest
 
+from peerd.derive.names.generated_names import service_entry_name
 from peerd.limits import COMPARED_RULES
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import TO_CLASS, TO_ENTRY, TO_SERVICE, TO_WAYPOINT, waypoint
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
 from tests.support.rigs.clusters import Cluster, gone, pod, put_all, service, system
 from tests.support.rigs.compared import policy
+from tests.unit.derive.builders import GLOBAL, manifest
 
 WEB, ADMIN = (
     {"name": "http", "port": 80, "targetPort": 8080},
@@ -118,6 +120,15 @@ def test_a_policy_for_an_envoy_counts_on_the_strict_side(case):
 )
 def test_other_policies_do_not_reach_the_pods(objects):
     assert not refused(east(*objects))
+
+
+def test_a_policy_for_the_global_name_of_an_entry_with_a_dot_reaches_its_pods():
+    """The name of such a generated ServiceEntry ends with a hash."""
+    spec = {"hosts": ["db.example"], "resolution": "STATIC", "workloadSelector": PODS}
+    spec["ports"] = [{"number": 80, "name": "http"}]
+    target = TO_ENTRY | {"name": service_entry_name("shop", "db.prod")}
+    entry = manifest("ServiceEntry", "db.prod", spec, labels=GLOBAL)
+    assert refused(east(entry, deny(of("lab"), targetRefs=[target]))) == LAB
 
 
 def test_a_policy_that_cannot_be_read_refuses_everybody():
