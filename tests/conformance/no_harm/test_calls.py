@@ -48,6 +48,7 @@ WITHIN_LIMITS = {
     "An egress policy that does not name the Service": pair(egress=(Egress("web", "the cluster"),)),
 }
 ALSO_WITHIN_LIMITS = [
+    ("Your consent", pair(egress=(Egress("shop", "the internet"),), may_differ=True)),
     ("The main port fails over", pair(Place(("9000:grpc", "9102"), (Pod(old=True),)), Place(("9000:grpc",)))),
     ("A new port for metrics", Setup("addon", WITH_STRICTER_NORTH)),
     (

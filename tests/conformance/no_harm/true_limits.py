@@ -16,9 +16,7 @@ def _row(title: str) -> Callable[[Callable[[Harm], bool]], object]:
 
 @_row("Your consent")
 def _consent(harm: Harm) -> bool:
-    if harm.setup.may_differ and (
-        harm.cause in {DENY, ALLOW} or (harm.verb, harm.cause) == (PASSES, INGRESS)
-    ):
+    if harm.setup.may_differ and (harm.cause in {DENY, ALLOW} or harm.verb == PASSES):
         return True
     if harm.verb == ENTERS or (harm.verb, harm.cause) == (PASSES, INGRESS):
         return bool({"the gateway", "Pods of peers"} & {*harm.place.admits, *harm.setup.east.admits})
