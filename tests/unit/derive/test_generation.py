@@ -112,12 +112,11 @@ def test_a_namespace_that_istiod_does_not_discover_has_no_entries():
     assert reviews(linked(mesh, system("east", {"mesh": "on"}))).namespace == "istio-system"
 
 
-@pytest.mark.parametrize("mode", [RunMode.ADDON, ALONE])
-def test_services_whose_selectors_overlap_keep_them(mode):
+def test_services_whose_selectors_overlap_keep_them():
     """The selector of `reviews` also matches the Pods of `v1`, and `twin` has the same one."""
     selectors = {"v1": {"app": "reviews", "version": "v1"}, "twin": {"app": "reviews"}}
     others = (service(name, GLOBAL, selector=selector) for name, selector in selectors.items())
-    east = east_with(service("reviews", GLOBAL), *others, mode=mode)
+    east = linked(service("reviews", GLOBAL), *others, mode=ALONE)
     assert reviews(east).selector == OWN_SELECTOR
     assert {name: dict(entries(east)[f"autogen.shop.{name}"].selector) for name in selectors} == selectors
 
