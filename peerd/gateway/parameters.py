@@ -202,10 +202,10 @@ def _refused(tree: Any, allowed: Allowed, path: str) -> Iterator[tuple[str, str]
     """For each forbidden field in *tree*, yield its path and a message with the fix."""
     if tree is None and path.endswith((".securityContext", ".seccompProfile")):
         yield path, f"is null, which would remove the gateway's restrictions; leave it out; or {_SETTING}"
-    if allowed is True or tree is None:
-        return
-    if allowed is False:
+    if allowed is False:  # also for null, which would remove our value, such as that of `capabilities`
         yield path, f"is not allowed in a gateway's parameters; {_SETTING}"
+    elif allowed is True or tree is None:
+        return
     elif callable(allowed):
         if fix := allowed(tree):
             yield path, f"{tree!r:.80} is not allowed; {fix}"

@@ -72,6 +72,22 @@ def test_settings_that_reach_beyond_a_gateway_are_refused(field):
 
 
 @pytest.mark.parametrize(
+    "data",
+    [
+        of_pod(automountServiceAccountToken=None),
+        of_pod(serviceAccountName=None),
+        of_pod(securityContext={"runAsNonRoot": None}),
+        of_pod(containers=[{"name": "envoy", "securityContext": {"capabilities": None}}]),
+        of_pod(containers=[{"name": "envoy", "securityContext": {"allowPrivilegeEscalation": None}}]),
+        {"service": "spec: {selector: null}"},
+    ],
+)
+def test_null_cannot_remove_a_field_that_parameters_may_not_set(data):
+    with pytest.raises(ParameterError, match="is not allowed in a gateway's parameters"):
+        read(data)
+
+
+@pytest.mark.parametrize(
     ("data", "meant"),
     [
         ({"deployment": "spec: {replica: 3}"}, "replicas"),
