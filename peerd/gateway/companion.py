@@ -24,6 +24,7 @@ from peerd.model.clock import Clock
 from peerd.model.gateway_config import BOOTSTRAP_FILE, envoy_command
 from peerd.state.directory import StateLock
 from peerd.state.journal import StateError
+from peerd.transport.tasks import cancel_all
 
 log = structlog.get_logger("peerd.gateway")
 
@@ -91,9 +92,7 @@ class Companion:
                     self._surplus = surplus
                     renewing = asyncio.ensure_future(self._obtain(identity))
         finally:
-            if renewing is not None:
-                renewing.cancel()
-                await asyncio.gather(renewing, return_exceptions=True)
+            await cancel_all(renewing)
 
     async def start_envoy(self) -> None:
         """Run Envoy as a child. Envoy ends when this process ends, even if this process is killed.
@@ -139,8 +138,7 @@ class Companion:
     async def envoy_ended(self) -> int:
         """Wait until Envoy ends, and return its exit code. If Envoy is not our child, wait for ever."""
         if self._envoy is None:
-            await asyncio.Event().wait()
-            raise AssertionError
+            return await asyncio.Future[int]()
         return await self._envoy.wait()
 
     async def stop(self) -> None:
@@ -151,10 +149,9 @@ class Companion:
             await end(self._directory)
         except AdminError as error:
             log.warning("envoy_not_drained", reason=str(error))
-        if self._envoy is not None and self._envoy.returncode is None:
+        if self._envoy is not None:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(5):
-                    await self._envoy.wait()
+                await asyncio.wait_for(self._envoy.wait(), 5)
             if self._envoy.returncode is None:
                 self._envoy.kill()
                 await self._envoy.wait()

@@ -8,7 +8,7 @@ from peerd.derive.local.pod_facts import node_locality
 from peerd.gateway.envoy_clusters import encode_endpoints
 from peerd.model import keys
 from peerd.model.address import Locality, parse_locality
-from peerd.model.changes import Change, ObjectChange
+from peerd.model.changes import ObjectChange
 from peerd.model.gateway_config import PLACE, GatewayEndpoints, GatewayLocation
 from peerd.model.kube.core import Node as KubeNode
 from peerd.model.kube.core import Pod
@@ -25,10 +25,8 @@ class GatewayPlaces:
         self._pods: dict[ObjectKey, str] = {}  # the node of each Pod
         self._nodes: dict[str, Locality] = {}
 
-    def apply(self, changes: Iterable[Change]) -> None:
+    def apply(self, changes: Iterable[ObjectChange]) -> None:
         for change in changes:
-            if not isinstance(change, ObjectChange):
-                continue
             value = change.object
             if change.kind == "Pod":
                 if isinstance(value, Pod) and keys.GATEWAY_NAME in value.metadata.labels:

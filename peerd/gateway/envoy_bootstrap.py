@@ -7,11 +7,15 @@ traffic and is not ready.
 import json
 from typing import Any
 
+from google.protobuf.json_format import MessageToDict
+
+from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_listeners import PEERS_CLUSTER
 from peerd.gateway.envoy_overload import overload_manager
+from peerd.gateway.envoy_packing import TYPES
 from peerd.gateway.envoy_routes import XDS_CLUSTER
-from peerd.gateway.envoy_tls import IDENTITY_FILE, IDENTITY_SECRET, ROOTS_FILE, ROOTS_SECRET
+from peerd.gateway.envoy_tls import ROOTS_FILE, client_context
 from peerd.gateway.open_tunnels import RULES
 from peerd.limits import GATEWAY_BUFFER_BYTES, GATEWAY_CONNECTIONS, GATEWAY_RESETS
 from peerd.model.gateway_config import (
@@ -29,7 +33,6 @@ from peerd.transport.address import split_address
 
 ADMIN_SOCKET = "admin.sock"
 
-_TYPES = "type.googleapis.com/envoy."
 # Envoy visits each of its statistics for a reading, also those that were never used. So a name has only
 # these, which Envoy creates at its first call.
 _OF_A_NAME = (
@@ -41,10 +44,10 @@ _STATISTICS = (
     r"cluster\.[^._]+\..*",  # the clusters that are no names; `statistics_name` gives a name underscores
     rf"cluster\.[^.]+\.(upstream_({'|'.join(_OF_A_NAME)})|{PROBE_STATISTICS}\.upstream_rq_5xx)",
 )
-_HTTP_MANAGER = f"{_TYPES}extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"
+_HTTP_MANAGER = f"{TYPES}extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"
 _INTERNAL_LISTENERS = {  # bridges are such listeners
     "name": "envoy.bootstrap.internal_listener",
-    "typed_config": {"@type": f"{_TYPES}extensions.bootstrap.internal_listener.v3.InternalListener"},
+    "typed_config": {"@type": f"{TYPES}extensions.bootstrap.internal_listener.v3.InternalListener"},
 }
 _ADS = {"ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s"}
 
@@ -103,33 +106,10 @@ def bootstrap(settings: GatewaySettings) -> str:
 
 
 def _xds_cluster(settings: GatewaySettings) -> dict[str, Any]:
-    source = {"resource_api_version": "V3"}
+    context = client_context("h2", [pb.StringMatcher(exact=str(settings.control_plane))], ROOTS_FILE)
     tls = {
-        "@type": f"{_TYPES}extensions.transport_sockets.tls.v3.UpstreamTlsContext",
-        "common_tls_context": {
-            "alpn_protocols": ["h2"],
-            "tls_params": {
-                "tls_minimum_protocol_version": "TLSv1_3",
-                "tls_maximum_protocol_version": "TLSv1_3",
-            },
-            "tls_certificate_sds_secret_configs": [
-                {
-                    "name": IDENTITY_SECRET,
-                    "sds_config": {"path_config_source": {"path": f"./{IDENTITY_FILE}"}, **source},
-                }
-            ],
-            "combined_validation_context": {
-                "default_validation_context": {
-                    "match_typed_subject_alt_names": [
-                        {"san_type": "URI", "matcher": {"exact": str(settings.control_plane)}}
-                    ]
-                },
-                "validation_context_sds_secret_config": {
-                    "name": ROOTS_SECRET,
-                    "sds_config": {"path_config_source": {"path": f"./{ROOTS_FILE}"}, **source},
-                },
-            },
-        },
+        "@type": f"{TYPES}extensions.transport_sockets.tls.v3.UpstreamTlsContext",
+        **MessageToDict(context, preserving_proto_field_name=True),
     }
     keepalive = {"interval": "30s", "timeout": "10s"}
     return {
@@ -137,7 +117,7 @@ def _xds_cluster(settings: GatewaySettings) -> dict[str, Any]:
         "transport_socket": {"name": "envoy.transport_sockets.tls", "typed_config": tls},
         "typed_extension_protocol_options": {
             "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
-                "@type": f"{_TYPES}extensions.upstreams.http.v3.HttpProtocolOptions",
+                "@type": f"{TYPES}extensions.upstreams.http.v3.HttpProtocolOptions",
                 "explicit_http_config": {"http2_protocol_options": {"connection_keepalive": keepalive}},
             }
         },
@@ -183,7 +163,7 @@ def _health_listener(settings: GatewaySettings) -> dict[str, Any]:
     check = {
         "name": "envoy.filters.http.health_check",
         "typed_config": {
-            "@type": f"{_TYPES}extensions.filters.http.health_check.v3.HealthCheck",
+            "@type": f"{TYPES}extensions.filters.http.health_check.v3.HealthCheck",
             "pass_through_mode": False,
             "headers": [{"name": ":path", "string_match": {"exact": READY_PATH}}],
         },
@@ -200,7 +180,7 @@ def _stats_listener(settings: GatewaySettings) -> dict[str, Any]:
 
 
 def _rules_listener() -> dict[str, Any]:
-    """Nothing connects to it. It asks for the rules for open tunnels, which an older peerd does not have."""
+    """Nothing connects to it. It only asks for the rules for open tunnels."""
     routes = {"route_config_name": RULES, "config_source": {**_ADS, "initial_fetch_timeout": "1s"}}
     manager = {"@type": _HTTP_MANAGER, "stat_prefix": RULES, "rds": routes}
     return {"name": RULES, "internal_listener": {}, "filter_chains": _chains(manager)}
@@ -215,7 +195,7 @@ def _http_listener(
 ) -> dict[str, Any]:
     router = {
         "name": "envoy.filters.http.router",
-        "typed_config": {"@type": f"{_TYPES}extensions.filters.http.router.v3.Router"},
+        "typed_config": {"@type": f"{TYPES}extensions.filters.http.router.v3.Router"},
     }
     nothing = {"match": {"prefix": "/"}, "direct_response": {"status": 404}}
     manager = {

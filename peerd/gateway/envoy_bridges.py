@@ -20,7 +20,15 @@ from peerd.gateway.envoy_listeners import (
     hbone_manager,
     refused_handshakes,
 )
-from peerd.gateway.envoy_packing import network_filter, number, resource, seconds
+from peerd.gateway.envoy_packing import (
+    allow_only,
+    filter_state,
+    manager_filter,
+    network_filter,
+    number,
+    resource,
+    seconds,
+)
 from peerd.gateway.envoy_routes import SERIALS, bridge_routes
 from peerd.model.bridge import ANY, Callers, Way
 from peerd.model.gateway_config import BRIDGE_GROUP, GatewayBridge
@@ -36,10 +44,7 @@ def encode_bridge(bridge: GatewayBridge, revoked: Sequence[str] = ()) -> Resourc
         manager = hbone_manager(TUNNEL_LOG | fields)
         manager.stat_prefix = "bridge"
         manager.route_config.CopyFrom(bridge_routes(bridge.name, revoked))
-        filters, protocols = (
-            [network_filter("http_connection_manager.v3.HttpConnectionManager", manager)],
-            ["h2"],
-        )
+        filters, protocols = [manager_filter(manager)], ["h2"]
     else:
         # No protocol is chosen, so that a sidecar does not begin with the metadata of Istio's Envoy.
         filters, protocols = [*_refuse(revoked), _tunnel(bridge, fields)], []
@@ -92,20 +97,12 @@ def _refuse(revoked: Sequence[str]) -> list[pb.Filter]:
     """Envoy 1.36 cannot note the serial numbers of a TCP connection. It then refuses every caller."""
     if not revoked:
         return []
-    note = pb.SetFilterState.FilterStateValue(
-        object_key=_SERIALS_KEY,
-        factory_key="envoy.string",
-        format_string=pb.SubstitutionFormatString(text_format_source=pb.InlineString(inline_string=SERIALS)),
-    )
+    note = filter_state(_SERIALS_KEY, SERIALS)
     conditions = [_has(","), *(pb.Principal(not_id=_has(f",{serial},")) for serial in revoked)]
-    policy = pb.Rbac.Policy(
-        permissions=[pb.Rbac.Permission(any=True)],
-        principals=[pb.Principal(and_ids=pb.Principal.Set(ids=conditions))],
-    )
-    rbac = pb.Rbac(stat_prefix="bridge", rules=pb.Rbac.Rules(policies={"not-revoked": policy}))
+    rules = allow_only("not-revoked", pb.Principal(and_ids=pb.Principal.Set(ids=conditions)))
     return [
         network_filter("set_filter_state.v3.Config", pb.SetFilterState(on_downstream_tls_handshake=[note])),
-        network_filter("rbac.v3.RBAC", rbac),
+        network_filter("rbac.v3.RBAC", pb.Rbac(stat_prefix="bridge", rules=rules)),
     ]
 
 

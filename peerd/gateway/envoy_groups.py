@@ -7,7 +7,7 @@ watch_tunnel.lua chooses that cluster. The answer names the group of the Pod tha
 from functools import lru_cache
 
 from peerd.api.envoy import gateway_pb2 as pb
-from peerd.gateway.envoy_packing import packed
+from peerd.gateway.envoy_packing import http_filter
 from peerd.model.pod_groups import wider_selectors
 
 GROUP_HEADER = "x-peerd-group"
@@ -33,10 +33,7 @@ def read_group() -> pb.Filter:
     config = pb.HeaderToMetadata(
         request_rules=[pb.HeaderToMetadata.Rule(header=GROUP_HEADER, on_header_present=target)]
     )
-    return pb.Filter(
-        name="envoy.filters.http.header_to_metadata",
-        typed_config=packed("extensions.filters.http.header_to_metadata.v3.Config", config),
-    )
+    return http_filter("header_to_metadata.v3.Config", config)
 
 
 def chosen_group() -> pb.HeaderValueOption:

@@ -26,7 +26,7 @@ from peerd.gateway.envoy_hop_routes import (
     target_cluster,
 )
 from peerd.gateway.envoy_listeners import TUNNEL_LOG, encode_chains, hbone_chain, hbone_manager, set_headers
-from peerd.gateway.envoy_packing import number, packed, resource
+from peerd.gateway.envoy_packing import filter_state, http_filter, lua_filter, number, packed, resource
 from peerd.gateway.envoy_routes import CALLER_HEADER, LUA_FILTER, script
 from peerd.gateway.envoy_sockets import SocketOption
 from peerd.model.address import parse_ip
@@ -56,14 +56,8 @@ _SUBSET_PINGS = pb.KeepaliveSettings(interval=Duration(seconds=1), timeout=Durat
 # A ping must not wait behind much data, or an upload over a slow network would look like a silent peer.
 _UNSENT = SocketOption.TCP_NOTSENT_LOWAT.set_to(65_536)
 # Each identity gets its own connections. So if a peer closes one for a caller's fault, no other suffers.
-_POOL_KEY = pb.SetFilterState.FilterStateValue(
-    object_key="peerd.caller",
-    factory_key="envoy.hashable_string",
-    format_string=pb.SubstitutionFormatString(
-        text_format_source=pb.InlineString(inline_string="%DOWNSTREAM_PEER_URI_SAN%")
-    ),
-    shared_with_upstream=pb.SetFilterState.FilterStateValue.ONCE,
-)
+_POOL_KEY = filter_state("peerd.caller", "%DOWNSTREAM_PEER_URI_SAN%", "envoy.hashable_string")
+_POOL_KEY.shared_with_upstream = pb.SetFilterState.FilterStateValue.ONCE
 
 
 def encode_hop_listener(listener: GatewayListener) -> Resource:
@@ -74,25 +68,15 @@ def encode_hop_listener(listener: GatewayListener) -> Resource:
     manager.early_header_mutation_extensions.append(set_headers(HEADERS))
     # The script is not part of the routes, because these change often, and it would lose what it remembers.
     admit = next(each for each in manager.http_filters if each.name == LUA_FILTER)
-    admit.disabled = False
-    own_callers = script("caller_issuer", "admit_caller")
-    admit.typed_config.value = pb.Lua(default_source_code=own_callers).SerializeToString()
-    pools = packed(
-        "extensions.filters.http.set_filter_state.v3.Config",
-        pb.HttpSetFilterState(on_request_headers=[_POOL_KEY]),
-    )
-    manager.http_filters.insert(0, pb.Filter(name="envoy.filters.http.set_filter_state", typed_config=pools))
+    admit.CopyFrom(lua_filter(LUA_FILTER, script("caller_issuer", "admit_caller")))
+    pools = pb.HttpSetFilterState(on_request_headers=[_POOL_KEY])
+    manager.http_filters.insert(0, http_filter("set_filter_state.v3.Config", pools))
     if listener.kind is not ListenerKind.SUBSETS:
         return encode_chains(listener, [hbone_chain(manager, ROUTE_NAME)])
     manager.early_header_mutation_extensions.append(set_headers({PORT_HEADER: str(listener.port)}))
     headers = {"GROUP_HEADER": GROUP_HEADER, "IDENTITY_HEADER": CALLER_HEADER, "CLOSED_HEADER": CLOSED_HEADER}
-    source = pb.Lua(
-        default_source_code=script("confirm_group", "close_peers", ROUTE_CHOOSES=ROUTE_CHOOSES, **headers)
-    )
-    confirm = pb.Filter(
-        name=CONFIRM_FILTER, typed_config=packed("extensions.filters.http.lua.v3.Lua", source)
-    )
-    manager.http_filters.insert(0, confirm)
+    source = script("confirm_group", "close_peers", ROUTE_CHOOSES=ROUTE_CHOOSES, **headers)
+    manager.http_filters.insert(0, lua_filter(CONFIRM_FILTER, source))
     return encode_chains(listener, [hbone_chain(manager, SUBSET_ROUTES)])
 
 

@@ -12,7 +12,7 @@ from google.protobuf.wrappers_pb2 import UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.envoy_groups import GROUP_HEADER
-from peerd.gateway.envoy_packing import resource
+from peerd.gateway.envoy_packing import overwrite, resource
 from peerd.gateway.envoy_routes import (
     CALLER_HEADER,
     CLUSTER_HEADER,
@@ -128,8 +128,7 @@ def subset_host(
 ) -> pb.VirtualHost:
     """Return the routes of some names on the listeners for subsets. A port without a group is refused.
 
-    *restricted* are the targets that some caller may not use. Only their routes need CLOSED_HEADER, because
-    the listener of release 0.9.0 does not set it, and in a rollback Envoy gets listeners before routes.
+    *restricted* are the targets that some caller may not use. Only their routes look at CLOSED_HEADER.
     """
     forwards = [forward for route in routes for forward in _forward_group(route, restricted)]
     has_closed = pb.HeaderMatcher(
@@ -152,10 +151,7 @@ def _forward_group(route: SubsetRoute, restricted: frozenset[str]) -> Iterator[p
     action = pb.RouteAction(
         cluster=target_cluster(route.target), timeout=Duration(), retry_policy=retries("5xx", 2)
     )
-    ask = pb.HeaderValueOption(
-        header=pb.HeaderValue(key=GROUP_HEADER, value=route.selector),
-        append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD,
-    )
+    ask = overwrite(GROUP_HEADER, route.selector)
     is_open = pb.HeaderMatcher(
         name=CLOSED_HEADER, string_match=pb.StringMatcher(contains=f",{route.target},"), invert_match=True
     )

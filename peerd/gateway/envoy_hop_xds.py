@@ -5,12 +5,7 @@ from collections.abc import Iterator
 
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.derive.commit import Commit
-from peerd.gateway.envoy_hop import (
-    encode_attempts,
-    encode_hop_listener,
-    encode_relay,
-    encode_target,
-)
+from peerd.gateway.envoy_hop import encode_attempts, encode_hop_listener, encode_relay, encode_target
 from peerd.gateway.envoy_hop_routes import (
     RELAY_CLUSTER,
     attempts_cluster,

@@ -7,7 +7,6 @@ Its requests take the routes of envoy_routes.py.
 from collections.abc import Mapping
 
 from google.protobuf.duration_pb2 import Duration
-from google.protobuf.struct_pb2 import Struct
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value, UInt64Value
 
 from peerd import limits
@@ -15,8 +14,18 @@ from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_clusters import ADS, CONNECTION_WINDOW
 from peerd.gateway.envoy_groups import GROUP_HEADER, read_group
-from peerd.gateway.envoy_packing import network_filter, number, packed, resource, seconds
-from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
+from peerd.gateway.envoy_packing import (
+    filter_state,
+    http_filter,
+    manager_filter,
+    network_filter,
+    number,
+    overwrite,
+    packed,
+    resource,
+    seconds,
+)
+from peerd.gateway.envoy_routes import METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
 from peerd.gateway.envoy_sockets import SocketOption
 from peerd.gateway.open_tunnels import watch_sidecars, watch_tunnels
 from peerd.model.gateway_config import (
@@ -139,21 +148,12 @@ def encode_chains(listener: GatewayListener, chains: list[pb.FilterChain]) -> Re
 
 def hbone_manager(log: Mapping[str, str]) -> pb.HttpConnectionManager:
     """Return the filter that ends HBONE tunnels, without its routes. *log* has the access log's fields."""
+    lua = http_filter("lua.v3.Lua")
+    lua.disabled = True  # it runs only for routes that turn it on, and they also bring the script
     return pb.HttpConnectionManager(
         codec_type=pb.HttpConnectionManager.HTTP2,
         stat_prefix="hbone",
-        http_filters=[
-            # It runs only for routes that turn it on. They also bring the script.
-            pb.Filter(
-                name=LUA_FILTER, typed_config=packed("extensions.filters.http.lua.v3.Lua"), disabled=True
-            ),
-            pb.Filter(
-                name="envoy.filters.http.router",
-                typed_config=packed(
-                    "extensions.filters.http.router.v3.Router", pb.Router(suppress_envoy_headers=True)
-                ),
-            ),
-        ],
+        http_filters=[lua, http_filter("router.v3.Router", pb.Router(suppress_envoy_headers=True))],
         http2_protocol_options=pb.Http2ProtocolOptions(
             allow_connect=True,
             max_concurrent_streams=number(limits.GATEWAY_STREAMS),
@@ -189,7 +189,7 @@ def hbone_chain(manager: pb.HttpConnectionManager, routes: str) -> pb.FilterChai
     watch_tunnels(manager, inbound=routes == ROUTE_NAME)
     manager.rds.CopyFrom(pb.Rds(config_source=ADS, route_config_name=routes))
     return pb.FilterChain(
-        filters=[network_filter("http_connection_manager.v3.HttpConnectionManager", manager)],
+        filters=[manager_filter(manager)],
         transport_socket=envoy_tls.as_server(["h2"]),
         transport_socket_connect_timeout=seconds(limits.GATEWAY_HANDSHAKE_S),
     )
@@ -197,10 +197,9 @@ def hbone_chain(manager: pb.HttpConnectionManager, routes: str) -> pb.FilterChai
 
 def set_headers(headers: Mapping[str, str]) -> pb.TypedExtensionConfig:
     """Return the extension that overwrites *headers* before a route is chosen."""
-    mutations, overwrite = pb.HeaderMutations(), pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD
+    mutations = pb.HeaderMutations()
     for key, value in headers.items():
-        header = pb.HeaderValue(key=key, value=value)
-        mutations.mutations.add(append=pb.HeaderValueOption(header=header, append_action=overwrite))
+        mutations.mutations.add(append=overwrite(key, value))
     name = "extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation"
     return pb.TypedExtensionConfig(
         name="envoy.http.early_header_mutation.header_mutation", typed_config=packed(name, mutations)
@@ -224,11 +223,7 @@ def _sidecar_chain(prefix: str, max_age: int) -> pb.FilterChain:
 
     Other TLS connections are refused, because a sidecar might pass them on to its application.
     """
-    sni = pb.InlineString(inline_string=f"{prefix}%REQUESTED_SERVER_NAME%")
-    choose = pb.SetFilterState.FilterStateValue(
-        object_key="envoy.tcp_proxy.cluster",
-        format_string=pb.SubstitutionFormatString(text_format_source=sni),
-    )
+    choose = filter_state("envoy.tcp_proxy.cluster", f"{prefix}%REQUESTED_SERVER_NAME%", factory="")
     proxy = pb.TcpProxy(
         stat_prefix="sidecars",
         cluster=prefix,  # the previous filter chooses the real cluster
@@ -251,29 +246,19 @@ def _sidecar_chain(prefix: str, max_age: int) -> pb.FilterChain:
 
 
 def refused_handshakes(fields: Mapping[str, str]) -> pb.AccessLog:
-    return access_log(fields, only=_REFUSED)
+    log, only = access_log(fields), pb.ExpressionFilter(expression=_REFUSED)
+    chosen = log.filter.extension_filter
+    chosen.name = "envoy.access_loggers.extension_filters.cel"
+    chosen.typed_config.CopyFrom(packed("extensions.access_loggers.filters.cel.v3.ExpressionFilter", only))
+    return log
 
 
-def access_log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
+def access_log(fields: Mapping[str, str]) -> pb.AccessLog:
     """Log to standard output as JSON. JSON escapes a caller's text, so callers cannot forge other fields."""
-    json = Struct()
-    json.update(fields)
-    log = pb.StdoutAccessLog(log_format=pb.SubstitutionFormatString(json_format=json, omit_empty_values=True))
-    chosen = None
-    if only:
-        expression = packed(
-            "extensions.access_loggers.filters.cel.v3.ExpressionFilter", pb.ExpressionFilter(expression=only)
-        )
-        chosen = pb.AccessLogFilter(
-            extension_filter=pb.Extension(
-                name="envoy.access_loggers.extension_filters.cel", typed_config=expression
-            )
-        )
-    return pb.AccessLog(
-        name="envoy.access_loggers.stdout",
-        filter=chosen,
-        typed_config=packed("extensions.access_loggers.stream.v3.StdoutAccessLog", log),
-    )
+    log = pb.StdoutAccessLog(log_format=pb.SubstitutionFormatString(omit_empty_values=True))
+    log.log_format.json_format.update(fields)
+    config = packed("extensions.access_loggers.stream.v3.StdoutAccessLog", log)
+    return pb.AccessLog(name="envoy.access_loggers.stdout", typed_config=config)
 
 
 _TLS_INSPECTOR = pb.Extension(

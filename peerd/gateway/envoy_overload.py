@@ -2,12 +2,12 @@
 
 from typing import Any
 
+from peerd.gateway.envoy_packing import TYPES
 from peerd.limits import GATEWAY_CONNECTIONS, GATEWAY_FULL_PERCENT, GATEWAY_STALLED_PERCENT
 
 STOPPING_FILE = "stopping"
 """The companion writes 0 into this file, and 1 when the replica begins to stop."""
 
-_TYPES = "type.googleapis.com/envoy."
 _HEAP = "envoy.resource_monitors.fixed_heap"
 _STOPPING = "envoy.resource_monitors.injected_resource"
 _CONNECTIONS = "envoy.resource_monitors.global_downstream_max_connections"
@@ -62,14 +62,14 @@ def _go_away() -> dict[str, Any]:
         "name": "envoy.overload_actions.reduce_timeouts",
         "triggers": [{"name": _STOPPING, "threshold": {"value": 1}}],
         "typed_config": {
-            "@type": f"{_TYPES}config.overload.v3.ScaleTimersOverloadActionConfig",
+            "@type": f"{TYPES}config.overload.v3.ScaleTimersOverloadActionConfig",
             "timer_scale_factors": [{"timer": "HTTP_DOWNSTREAM_CONNECTION_MAX", "min_timeout": "3s"}],
         },
     }
 
 
 def _monitor(name: str, message: str, **fields: int | str) -> dict[str, Any]:
-    config = {"@type": f"{_TYPES}extensions.resource_monitors.{message}", **fields}
+    config = {"@type": f"{TYPES}extensions.resource_monitors.{message}", **fields}
     return {"name": name, "typed_config": config}
 
 

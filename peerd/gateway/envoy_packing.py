@@ -1,4 +1,4 @@
-"""Wraps Envoy's messages in an Any or in a resource, and limits in messages."""
+"""The small messages that several parts of Envoy's configuration need, and the wrappers around messages."""
 
 from google.protobuf.any_pb2 import Any
 from google.protobuf.duration_pb2 import Duration
@@ -10,12 +10,12 @@ from peerd.limits import Limit
 from peerd.model.resource import Resource
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
-_PREFIX = "type.googleapis.com/envoy."
+TYPES = "type.googleapis.com/envoy."
 
 
 def packed(name: str, message: Message | None = None) -> Any:
     value = b"" if message is None else message.SerializeToString(deterministic=True)
-    return Any(type_url=_PREFIX + name, value=value)
+    return Any(type_url=TYPES + name, value=value)
 
 
 def network_filter(name: str, message: Message) -> pb.Filter:
@@ -23,6 +23,36 @@ def network_filter(name: str, message: Message) -> pb.Filter:
         name=f"envoy.filters.network.{name.partition('.')[0]}",
         typed_config=packed(f"extensions.filters.network.{name}", message),
     )
+
+
+def http_filter(kind: str, message: Message | None = None, name: str = "") -> pb.Filter:
+    return pb.Filter(
+        name=name or f"envoy.filters.http.{kind.partition('.')[0]}",
+        typed_config=packed(f"extensions.filters.http.{kind}", message),
+    )
+
+
+def lua_filter(name: str, source: pb.InlineString) -> pb.Filter:
+    return http_filter("lua.v3.Lua", pb.Lua(default_source_code=source), name)
+
+
+def manager_filter(manager: pb.HttpConnectionManager) -> pb.Filter:
+    return network_filter("http_connection_manager.v3.HttpConnectionManager", manager)
+
+
+def filter_state(key: str, text: str, factory: str = "envoy.string") -> pb.SetFilterState.FilterStateValue:
+    value = pb.SubstitutionFormatString(text_format_source=pb.InlineString(inline_string=text))
+    return pb.SetFilterState.FilterStateValue(object_key=key, factory_key=factory, format_string=value)
+
+
+def allow_only(name: str, principal: pb.Principal) -> pb.Rbac.Rules:
+    policy = pb.Rbac.Policy(permissions=[pb.Rbac.Permission(any=True)], principals=[principal])
+    return pb.Rbac.Rules(policies={name: policy})
+
+
+def overwrite(key: str, value: str) -> pb.HeaderValueOption:
+    action = pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD
+    return pb.HeaderValueOption(header=pb.HeaderValue(key=key, value=value), append_action=action)
 
 
 def resource(name: str, type_url: str, message: Message, groups: tuple[str, ...] = ()) -> Resource:

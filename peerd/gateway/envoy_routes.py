@@ -8,7 +8,6 @@ from collections.abc import Iterable, Mapping
 from importlib import resources
 
 from google.protobuf.duration_pb2 import Duration
-from google.protobuf.struct_pb2 import Struct
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
@@ -124,9 +123,7 @@ def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     """Return routes on whose last each request starts. Only the script can move it to one that forwards."""
     # The status is that of a name that is not exported, so that a caller cannot guess which names exist.
     refused = refusal(NOT_CHOSEN, 503, connect(_VALID_AUTHORITY))
-    metadata = Struct()
-    metadata.update(lists)
-    refused.metadata.filter_metadata[LUA_FILTER].CopyFrom(metadata)
+    refused.metadata.filter_metadata[LUA_FILTER].update(lists)
     add_script(refused, _peers_script())
     forwards = _forward_envoys(cluster_header), _forward(cluster_header)
     return [*(_if_script_says("allowed", route) for route in forwards), refused]
@@ -205,12 +202,8 @@ def _forward_envoys(cluster_header: str) -> pb.Route:
     )
     plugin = route.route.inline_cluster_specifier_plugin.extension
     plugin.name = "envoy.router.cluster_specifier_plugin.lua"
-    plugin.typed_config.CopyFrom(
-        packed(
-            "extensions.router.cluster_specifiers.lua.v3.LuaConfig",
-            pb.LuaClusterSpecifier(source_code=source),
-        )
-    )
+    config = pb.LuaClusterSpecifier(source_code=source)
+    plugin.typed_config.CopyFrom(packed("extensions.router.cluster_specifiers.lua.v3.LuaConfig", config))
     return route
 
 

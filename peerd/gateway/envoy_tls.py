@@ -36,9 +36,13 @@ def as_server(protocols: Sequence[str], only: Sequence[pb.StringMatcher] | None 
 
 
 def as_client(protocol: str, only: Sequence[pb.StringMatcher], roots: str = ROOTS_FILE) -> pb.Extension:
+    return _socket("UpstreamTlsContext", client_context(protocol, only, roots))
+
+
+def client_context(protocol: str, only: Sequence[pb.StringMatcher], roots: str) -> pb.UpstreamTlsContext:
     common = _common((protocol,), only, roots)
     common.tls_params.tls_maximum_protocol_version = pb.TLSv1_3  # a client's default is 1.2
-    return _socket("UpstreamTlsContext", pb.UpstreamTlsContext(common_tls_context=common))
+    return pb.UpstreamTlsContext(common_tls_context=common)
 
 
 def _common(

@@ -18,7 +18,7 @@ from zlib import crc32
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.envoy_clusters import ADS
 from peerd.gateway.envoy_groups import GROUP_HEADER, ROUTE_CHOOSES
-from peerd.gateway.envoy_packing import network_filter, packed, resource
+from peerd.gateway.envoy_packing import allow_only, filter_state, lua_filter, manager_filter, packed, resource
 from peerd.gateway.envoy_routes import add_script, audience_lists, refusal, script
 from peerd.limits import GATEWAY_WITHDRAWN, hit
 from peerd.model.audience import Audience
@@ -159,10 +159,7 @@ def _encode_asking_listener(table: str) -> Resource:
     manager = pb.HttpConnectionManager(
         stat_prefix=RULES, rds=pb.Rds(config_source=ADS, route_config_name=table)
     )
-    chain = pb.FilterChain(
-        filters=[network_filter("http_connection_manager.v3.HttpConnectionManager", manager)]
-    )
-    message = pb.Listener(name=table, filter_chains=[chain])
+    message = pb.Listener(name=table, filter_chains=[pb.FilterChain(filters=[manager_filter(manager)])])
     message.internal_listener.SetInParent()
     return resource(table, LISTENER, message, groups=(BRIDGE_GROUP,))
 
@@ -198,25 +195,16 @@ def watch_tunnels(manager: pb.HttpConnectionManager, *, inbound: bool) -> None:
         PROBE_AGENT=PROBE_AGENT,
         PROBE_STATISTICS=PROBE_STATISTICS,
     )
-    config = packed("extensions.filters.http.lua.v3.Lua", pb.Lua(default_source_code=source))
-    manager.http_filters.insert(0, pb.Filter(name=RULES, typed_config=config))
+    manager.http_filters.insert(0, lua_filter(RULES, source))
 
 
 def watch_sidecars() -> tuple[pb.SetFilterState.FilterStateValue, pb.Rbac]:
     """Return what Envoy must note about a new connection, and the filter that judges it from then on."""
-    facts = pb.InlineString(inline_string="%START_TIME(%s)% %REQUESTED_SERVER_NAME%")
-    note = pb.SetFilterState.FilterStateValue(
-        object_key=_CONNECTION,
-        factory_key="envoy.string",
-        format_string=pb.SubstitutionFormatString(text_format_source=facts),
-    )
+    note = filter_state(_CONNECTION, "%START_TIME(%s)% %REQUESTED_SERVER_NAME%")
     lua = pb.LuaStringMatcher(source_code=script("read_rules", "watch_sidecar", RULES_FILE=RULES))
     custom = pb.TypedExtensionConfig(
         name="envoy.string_matcher.lua", typed_config=packed("extensions.string_matcher.lua.v3.Lua", lua)
     )
     matcher = pb.FilterStateMatcher(key=_CONNECTION, string_match=pb.StringMatcher(custom=custom))
-    policy = pb.Rbac.Policy(
-        permissions=[pb.Rbac.Permission(any=True)], principals=[pb.Principal(filter_state=matcher)]
-    )
-    rules = pb.Rbac.Rules(policies={RULES: policy})
+    rules = allow_only(RULES, pb.Principal(filter_state=matcher))
     return note, pb.Rbac(stat_prefix="sidecars", rules=rules, enforcement_type=pb.Rbac.CONTINUOUS)

@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from peerd.gateway.manifests import PARAMETERS, ParameterError
+from peerd.gateway.pod_settings import field_at
 from peerd.limits import GATEWAY_PARAMETER_BYTES, hit
 from peerd.model.documents import UnreadableFileError, read_settings
 
@@ -38,11 +39,8 @@ def _confined(value: Any) -> str:
 
 
 def _routed(value: Any) -> str:
-    return (
-        ""
-        if value in ("LoadBalancer", "NodePort", "ClusterIP")
-        else "write LoadBalancer, NodePort or ClusterIP"
-    )
+    is_known = value in ("LoadBalancer", "NodePort", "ClusterIP")
+    return "" if is_known else "write LoadBalancer, NodePort or ClusterIP"
 
 
 def _own_container(value: Any) -> str:
@@ -173,13 +171,8 @@ def read(data: Mapping[str, str], *, any_field: bool = False) -> dict[str, Any]:
 
 def _check_preemption(tree: Any) -> None:
     """Refuse a policy for which the API server would accept the Deployment, but none of its Pods."""
-    for key in ("spec", "template", "spec"):
-        tree = tree.get(key) if isinstance(tree, Mapping) else None
-    if (
-        isinstance(tree, Mapping)
-        and tree.get("preemptionPolicy") == "Never"
-        and not tree.get("priorityClassName")
-    ):
+    pod = field_at(tree, "spec", "template", "spec")
+    if field_at(pod, "preemptionPolicy") == "Never" and not field_at(pod, "priorityClassName"):
         raise ParameterError(
             "deployment.spec.template.spec.preemptionPolicy: must be that of the Pods' PriorityClass;"
             " remove it, or name such a class in priorityClassName"

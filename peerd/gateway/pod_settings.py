@@ -31,10 +31,12 @@ def pod_settings(deployment: Mapping[str, Any], annotations: Mapping[str, str]) 
 
     Raises ValueError with the field and the fix.
     """
-    template = _at(deployment, "spec", "template")
-    workers = _workers(_at(template, "spec", "containers"))
-    config = _at(template, "metadata", "annotations", _PROXY_CONFIG) or annotations.get(_PROXY_CONFIG, "")
-    drain, grace = _drain_duration(str(config)), _at(template, "spec", _GRACE)
+    template = field_at(deployment, "spec", "template")
+    workers = _workers(field_at(template, "spec", "containers"))
+    config = field_at(template, "metadata", "annotations", _PROXY_CONFIG) or annotations.get(
+        _PROXY_CONFIG, ""
+    )
+    drain, grace = _drain_duration(str(config)), field_at(template, "spec", _GRACE)
     if type(grace) is int:  # the API server refuses anything else
         needed = (drain or 0) + EXIT_SECONDS
         if grace < needed:
@@ -53,7 +55,7 @@ def _drain_duration(config: str) -> int | None:
         tree = read_settings(config.encode("utf-8", "replace"), strict=False)
     except UnreadableFileError as error:
         raise ValueError(f"{where}: {error}") from error
-    value = _at(tree, _DURATION)
+    value = field_at(tree, _DURATION)
     if value is None:
         return None
     text = str(value)
@@ -66,8 +68,8 @@ def _drain_duration(config: str) -> int | None:
 def _workers(containers: Any) -> int:
     """By itself, Envoy would start a worker for each core of the node, and each worker needs memory."""
     listed = containers if isinstance(containers, list) else []
-    envoy = next((each for each in listed if _at(each, "name") == "envoy"), None)
-    limit, request = (_cores(_at(envoy, "resources", kind, "cpu")) for kind in ("limits", "requests"))
+    envoy = next((each for each in listed if field_at(each, "name") == "envoy"), None)
+    limit, request = (_cores(field_at(envoy, "resources", kind, "cpu")) for kind in ("limits", "requests"))
     return min(limit or max(request, _WORKERS), _MOST_WORKERS)
 
 
@@ -75,7 +77,7 @@ def _cores(quantity: Any) -> int:
     return math.ceil(parse_quantity(quantity) or 0)
 
 
-def _at(tree: Any, *path: str) -> Any:
+def field_at(tree: Any, *path: str) -> Any:
     for key in path:
         tree = tree.get(key) if isinstance(tree, Mapping) else None
     return tree

@@ -15,7 +15,7 @@ from peerd import limits
 from peerd.identity.ca_bundle import CRL, CaBundle
 from peerd.identity.pem import readable_revocation_lists
 from peerd.kube.resources import CRL_CONFIG_MAP
-from peerd.model.changes import Change, ObjectChange
+from peerd.model.changes import ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import ObjectKey
@@ -60,9 +60,9 @@ class Revocations:
         self.numbers: frozenset[int] = frozenset()
         """The same serial numbers, for peerd's own ports."""
 
-    def apply(self, changes: Iterable[Change]) -> None:
+    def apply(self, changes: Iterable[ObjectChange]) -> None:
         for change in changes:
-            if isinstance(change, ObjectChange) and (change.kind, change.key) == ("ConfigMap", self._key):
+            if (change.kind, change.key) == ("ConfigMap", self._key):
                 config_map = change.object
                 text = config_map.data.get(CRL, "") if isinstance(config_map, ConfigMap) else ""
                 self._read(
