@@ -62,9 +62,6 @@ class GatewayViews:
         # place any more.
         self._views: WeakValueDictionary[GatewayLocation, _View] = WeakValueDictionary()
 
-    def __len__(self) -> int:
-        return len(self._views)
-
     def put(self, name: str, endpoints: GatewayEndpoints | None) -> None:
         if endpoints is not None and endpoints.prefers:
             self._endpoints[name] = endpoints

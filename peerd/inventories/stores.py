@@ -19,7 +19,7 @@ from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.sources.base import Sink
-from peerd.sources.decode import decode_json
+from peerd.sources.decode import decode_tree
 from peerd.state.journal import StateError
 from peerd.state.keyed_log import Table
 
@@ -102,7 +102,7 @@ class OnDisk:
         self._writing = asyncio.Lock()
         for name, raw in table.load().items():
             kind = KINDS_BY_NAME[name.partition("/")[0]]
-            entry = decode_json(kind, raw)
+            entry = decode_tree(kind, msgspec.json.decode(raw))
             if entry.metadata.namespace in given.get(inventory_of(entry), ()):
                 self._created[kind.name, entry.key] = entry.metadata.creation_timestamp
                 self._restored.append(ObjectChange(kind.name, entry.key, entry))

@@ -15,6 +15,7 @@ Each method handles one event. Most return the `WriterStep` that the writer must
 """
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any
 
@@ -22,7 +23,7 @@ import msgspec
 
 from peerd.kube.drift import drift, removal_patch
 from peerd.kube.objects import LiveObject, Ref, live_object
-from peerd.kube.priorities import USUAL_PRIORITY, Urgency
+from peerd.kube.priorities import USUAL_PRIORITY, Urgency, WritePriority
 from peerd.kube.resources import DEPLOYMENT
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL
@@ -67,48 +68,28 @@ class _ServerForm(Record, frozen=True):
     added: bytes = b""  # a patch that would remove the fields that the server added
 
 
+@dataclass(slots=True, eq=False)
 class ManagedObject:
     """The requested state, the live state, and the last write of one object. Times are monotonic."""
 
-    __slots__ = (
-        "_last_write",
-        "_old_labels",
-        "_owns",
-        "_server_form",
-        "_synced",
-        "closing",
-        "edits",
-        "exact",
-        "failures",
-        "is_read",
-        "live",
-        "manifest",
-        "order",
-        "priority",
-        "problem",
-        "ref",
-        "requested",
-    )  # fmt: skip
-
-    def __init__(self, ref: Ref, owns: Callable[[str], bool]) -> None:
-        self.ref = ref
-        self._owns = owns  # tells whether peerd is the only writer of a given condition type
-        self.requested = False  # whether a part of peerd has requested a state
-        self.manifest: bytes | None = None  # the requested state; None if the object must not exist
-        self.order = 0  # objects with a lower order are written first and deleted last
-        self.priority = USUAL_PRIORITY
-        self.closing: Mapping[str, Any] | None = None  # see `Writer.close_if_refused`
-        self.exact = True  # whether to remove fields that other programs add
-        self.live: LiveObject | None = None
-        self.is_read = False  # whether `live` is up to date; if not, read the object before a write
-        self._synced: bytes | None = None  # the manifest that `live` matches
-        self._last_write: _LastWrite | None = None
-        self._server_form = _ServerForm()
-        # Labels that peerd may have applied, and no longer wants. An apply removes those that are ours.
-        self._old_labels: tuple[str, ...] = ()
-        self.edits: tuple[str, ...] = ()  # fields that someone else changed, to be reported after the write
-        self.failures = 0  # failed writes in a row
-        self.problem = ""  # the reported reason of the last failure
+    ref: Ref
+    _owns: Callable[[str], bool]  # tells whether peerd is the only writer of a given condition type
+    requested: bool = False  # whether a part of peerd has requested a state
+    manifest: bytes | None = None  # the requested state; None if the object must not exist
+    order: int = 0  # objects with a lower order are written first and deleted last
+    priority: WritePriority = USUAL_PRIORITY
+    closing: Mapping[str, Any] | None = None  # see `Writer.close_if_refused`
+    exact: bool = True  # whether to remove fields that other programs add
+    live: LiveObject | None = None
+    is_read: bool = False  # whether `live` is up to date; if not, read the object before a write
+    _synced: bytes | None = None  # the manifest that `live` matches
+    _last_write: _LastWrite | None = None
+    _server_form: _ServerForm = field(default_factory=_ServerForm)
+    # Labels that peerd may have applied, and no longer wants. An apply removes those that are ours.
+    _old_labels: tuple[str, ...] = ()
+    edits: tuple[str, ...] = ()  # fields that someone else changed, to be reported after the write
+    failures: int = 0  # failed writes in a row
+    problem: str = ""  # the reported reason of the last failure
 
     # -- what happened -----------------------------------------------------------------------------------
 

@@ -1,10 +1,14 @@
 """Decode an API server's lists and watch events. Only the fields needed to follow objects are decoded."""
 
+from typing import Generic, NamedTuple, TypeVar
+
 import msgspec
 
-from peerd.kube.base import EXPIRED
+from peerd.kube.base import EXPIRED, Response
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.record import Record, shared
+
+_T = TypeVar("_T")
 
 
 class MalformedResponseError(Exception):
@@ -19,34 +23,28 @@ class ObjectVersion(Record, frozen=True):
     version: str
 
 
-def object_json(raw: bytes | msgspec.Raw, *, event: bool) -> bytes | msgspec.Raw:
-    """Return the JSON of an object. If *event* is true, *raw* is the whole watch event."""
-    return msgspec.json.decode(raw, type=dict[str, msgspec.Raw])["object"] if event else raw
-
-
 class Event(Record, frozen=True):
     """One line of a watch.
 
     `type` is ADDED, MODIFIED, DELETED, BOOKMARK or ERROR. For a BOOKMARK, `head` holds only a version.
-    `ends_list` is true for the BOOKMARK that ends a streamed list. For an ERROR, `code`, `message` and
-    `retry_after` come from the event's Status. `object` is set only if the event's object is already decoded.
+    `ends_list` is true for the BOOKMARK that ends a streamed list. For an ERROR, `error` has the event's
+    Status. An object is either already decoded, in `object`, or still in `line` (see `object_in`).
     """
 
     type: str
     head: ObjectVersion
     ends_list: bool = False
-    code: int = 0
-    message: str = ""
-    retry_after: float = 0.0
+    error: Response | None = None
     object: KubeObject | None = None
+    line: bytes = b""
 
 
-class Page(Record, frozen=True):
+class Page(NamedTuple):
     """One page of a list. `next` is the token for the next page, and is empty on the last page."""
 
     version: str
     next: str
-    items: tuple[tuple[ObjectVersion, msgspec.Raw], ...]
+    items: tuple[Event, ...]
 
 
 class _Annotations(Record, frozen=True):
@@ -81,8 +79,8 @@ class _Line(Record, frozen=True):
     object: _Object
 
 
-class _ErrorLine(Record, frozen=True):
-    object: _Status
+class _WithObject(Record, Generic[_T], frozen=True):
+    object: _T
 
 
 class _ListMetadata(Record, frozen=True, rename="camel"):
@@ -96,9 +94,7 @@ class _List(Record, frozen=True):
 
 
 _line = msgspec.json.Decoder(_Line)
-_error_line = msgspec.json.Decoder(_ErrorLine)
 _list = msgspec.json.Decoder(_List)
-_object = msgspec.json.Decoder(_Object)
 
 _NO_OBJECT = ObjectKey("", "")
 
@@ -109,27 +105,32 @@ def read_event(line: bytes) -> Event:
         read = _line.decode(line)
         metadata = read.object.metadata
         if read.type == "ERROR":
-            return _error(_error_line.decode(line).object)
+            return _error(object_in(line, _Status))
         if read.type == "BOOKMARK":
             ends_list = metadata.annotations is not None and metadata.annotations.ends_list == "true"
             return Event(read.type, ObjectVersion(_NO_OBJECT, "", metadata.resource_version), ends_list)
         if read.type not in {"ADDED", "MODIFIED", "DELETED"}:
             raise MalformedResponseError(f"an event of unknown type {read.type!r}")
-        return Event(read.type, _version(metadata))
+        return Event(read.type, _version(metadata), line=line)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         shown = line[:60].decode(errors="replace")
         raise MalformedResponseError(f"a line that is not an event ({error}): {shown!r}") from error
 
 
+def object_in(line: bytes, type_: type[_T]) -> _T:
+    """Decode the object of an event; raises msgspec.ValidationError."""
+    return msgspec.json.decode(line, type=_WithObject[type_]).object  # type: ignore[valid-type]
+
+
 def read_page(body: bytes) -> Page:
-    """Decode one page of a list; raises MalformedResponseError."""
+    """Decode one page into the events that a streamed list would have; raises MalformedResponseError."""
     try:
         read = _list.decode(body)
-        items = tuple((_version(_object.decode(raw).metadata), raw) for raw in read.items or ())
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise MalformedResponseError(f"a response that is not a list ({error})") from error
     if not read.metadata.resource_version:
         raise MalformedResponseError("a list without resourceVersion")
+    items = tuple(read_event(b'{"type":"ADDED","object":%b}' % raw) for raw in read.items or ())
     return Page(read.metadata.resource_version, read.metadata.next, items)
 
 
@@ -148,6 +149,5 @@ def _version(metadata: _Metadata) -> ObjectVersion:
 def _error(status: _Status) -> Event:
     code = status.code or (EXPIRED if status.reason in {"Expired", "Gone"} else 500)
     retry_after = float(status.details.retry_after_seconds) if status.details is not None else 0.0
-    message = f"{status.reason}: {status.message}".strip(": ")
-    no_object = ObjectVersion(_NO_OBJECT, "", "")
-    return Event("ERROR", no_object, code=code, message=message, retry_after=retry_after)
+    response = Response(code, msgspec.json.encode(status), retry_after)
+    return Event("ERROR", ObjectVersion(_NO_OBJECT, "", ""), error=response)

@@ -24,9 +24,6 @@ class ObjectLimits(Generic[_Key]):
         self._burst = burst
         self._buckets: dict[_Key, TokenBucket] = {}  # the most recently used one is last
 
-    def __len__(self) -> int:
-        return len(self._buckets)
-
     def wait(self, key: _Key, now: float) -> float:
         bucket = self._buckets.get(key)
         return 0.0 if bucket is None else bucket.wait(now)

@@ -15,11 +15,8 @@ The handler receives every change once. Rules:
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import aclosing
-from itertools import starmap
-
-import msgspec
 
 from peerd.kube.base import (
     EXPIRED,
@@ -28,7 +25,6 @@ from peerd.kube.base import (
     UNAUTHORIZED,
     ApiError,
     ApiUnreachableError,
-    Response,
     is_absent,
 )
 from peerd.kube.known import KnownObjects, News
@@ -96,8 +92,8 @@ class Target(Record, frozen=True):
 class Handler:
     """Receives what a reflector finds, and by default ignores it. Calls must not block."""
 
-    def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """Receive a changed object. *raw* is its JSON, or the whole watch event if *event* is true."""
+    def put(self, head: ObjectVersion, line: bytes) -> None:
+        """Receive a changed object. `peerd.kube.messages.object_in` decodes it from *line*."""
 
     def put_pod(self, head: ObjectVersion, pod: KubeObject) -> None:
         """Receive a changed Pod that arrived as protobuf."""
@@ -186,10 +182,8 @@ class Reflector:
             self._handler.trouble(problem)
 
     def _succeeded(self) -> None:
-        if self._backoff.failures:
-            self._backoff.reset()
-        if self._problem:
-            self._report("")
+        self._backoff.reset()
+        self._report("")
 
     # -- lists -------------------------------------------------------------------------------------------
 
@@ -221,11 +215,13 @@ class Reflector:
         asked = asyncio.ensure_future(self._get_page(""))
         try:
             while True:
-                version, next_page, steps = self._read_page(await asked)
+                body = await asked
+                version, next_page, events = read_pod_page(body) if is_protobuf(body) else read_page(body)
                 if next_page:
                     asked = asyncio.ensure_future(self._get_page(next_page))
                 work = Slice()
-                for _ in steps:
+                for event in events:
+                    self._apply_listed(event)
                     await work.pause()
                 if not next_page:
                     break
@@ -235,7 +231,7 @@ class Reflector:
         await self._end_list(version, uid)
 
     async def _get_page(self, token: str) -> bytes:
-        query = dict(self._query())
+        query = self._query()
         if self._in_pages:
             query["limit"] = str(LIST_PAGE_OBJECTS.value)
         if token:
@@ -251,18 +247,6 @@ class Reflector:
         if response.status != 200:
             raise ApiError(f"list {self._target.name}", response)
         return response.body
-
-    def _read_page(self, body: bytes) -> tuple[str, str, Iterator[object]]:
-        """Return a page's version, the token of the next page, and steps that each apply one object."""
-        if is_protobuf(body):
-            version, next_page, pods = read_pod_page(body)
-            return version, next_page, (self._apply_listed(pod, b"") for pod in pods)
-        page = read_page(body)
-        return page.version, page.next, starmap(self._put_listed, page.items)
-
-    def _put_listed(self, head: ObjectVersion, raw: msgspec.Raw) -> None:
-        if self._known.add_listed(head) is News.CHANGED:
-            self._handler.put(head, raw, event=False)
 
     async def _end_list(self, version: str, uid: str) -> None:
         """Delete the objects missing from a complete list, if the cluster is still the same one."""
@@ -310,7 +294,7 @@ class Reflector:
 
     # -- watches -----------------------------------------------------------------------------------------
 
-    def _query(self) -> Mapping[str, str]:
+    def _query(self) -> dict[str, str]:
         query = {"fieldSelector": self._target.field_selector, "labelSelector": self._target.label_selector}
         return {name: selector for name, selector in query.items() if selector}
 
@@ -393,13 +377,13 @@ class Reflector:
                         silence.reschedule(now + patience)
                     for line in lines:
                         event = read_event(line) if line.startswith(b"{") else read_pod_event(line)
-                        if event.type == "ERROR":
-                            raise _api_error(self._target.name, event)
+                        if event.error is not None:
+                            raise ApiError(f"watch {self._target.name}", event.error)
                         if not listing:
-                            self._apply(event, line)
+                            self._apply(event)
                             active = True
                             self._succeeded()
-                        elif self._apply_listed(event, line):
+                        elif self._apply_listed(event):
                             await self._end_list(event.head.version, list_uid)
                             listing, patience, active = False, SILENCE_SECONDS, True
                             rescheduled = loop.time()
@@ -417,7 +401,7 @@ class Reflector:
         self._succeeded()
         return lasted >= int(query["timeoutSeconds"]) - _TIMER_ERROR
 
-    def _apply(self, event: Event, line: bytes) -> None:
+    def _apply(self, event: Event) -> None:
         known, head = self._known, event.head
         if event.type == "BOOKMARK":
             known.advance(head.version)
@@ -427,11 +411,11 @@ class Reflector:
         else:
             news = known.put(head)
             if news is News.CHANGED:
-                self._put(event, line)
+                self._put(event)
             elif news is News.OUT_OF_ORDER:
                 raise ListAgainError(f"an event about {head.key} came out of order")
 
-    def _apply_listed(self, event: Event, line: bytes) -> bool:
+    def _apply_listed(self, event: Event) -> bool:
         """Apply an event of a list; return whether it ends the list."""
         if event.type == "BOOKMARK":
             if not event.ends_list:
@@ -441,16 +425,11 @@ class Reflector:
         if event.type == "DELETED":
             self._known.remove_listed(event.head.key)
         elif self._known.add_listed(event.head) is News.CHANGED:
-            self._put(event, line)
+            self._put(event)
         return False
 
-    def _put(self, event: Event, line: bytes) -> None:
+    def _put(self, event: Event) -> None:
         if event.object is None:
-            self._handler.put(event.head, line, event=True)
+            self._handler.put(event.head, event.line)
         else:
             self._handler.put_pod(event.head, event.object)
-
-
-def _api_error(kind: str, event: Event) -> ApiError:
-    body = msgspec.json.encode({"message": event.message})
-    return ApiError(f"watch {kind}", Response(event.code, body, event.retry_after))

@@ -38,4 +38,4 @@ class WatchedServer:
         if response.status != 200:
             raise ApiError("list Namespaces", response)
         page = read_page(response.body)
-        return page.items[0][0].uid if page.items else ""
+        return page.items[0].head.uid if page.items else ""

@@ -4,6 +4,7 @@ import asyncio
 import heapq
 from collections import Counter
 from collections.abc import Hashable, Iterator
+from itertools import count
 
 from peerd.kube.managed_object import ManagedObject
 from peerd.kube.objects import Ref, SortKey
@@ -42,13 +43,13 @@ class WriteQueue:
     A webhook may take 30 s for every object of one kind. So each kind has one lane for first attempts and one
     for retries. A slow lane does not delay other lanes. priorities.py says which write comes first.
 
-    Every change of the queue sets the event `wake`. The writer sets `idle` when nothing is left to do.
+    Every change of the queue sets the event `wake`.
     """
 
     def __init__(self) -> None:
         self._entries: dict[ManagedObject, int] = {}  # the valid heap entry of each queued object
         self._checks: dict[ManagedObject, int] = {}  # the same for `check_at`
-        self._numbers = 0
+        self._numbers = count(1)
         self._waiting: list[tuple[float, SortKey, int, ManagedObject]] = []
         self._ready: dict[ManagedObject, _Place] = {}
         self._lines: dict[_Line, RoundRobinQueue[ManagedObject]] = {}  # the one that was served last is last
@@ -57,8 +58,6 @@ class WriteQueue:
         self._in_lane: Counter[Lane] = Counter()  # the number of running writes in each lane
         self._deferred: dict[Ref, tuple[int, ManagedObject]] = {}  # due, but still being written
         self.wake = asyncio.Event()
-        self.idle = asyncio.Event()
-        self.idle.set()
 
     @property
     def pending(self) -> int:
@@ -68,8 +67,7 @@ class WriteQueue:
         """Queue a write that is due in *wait* seconds. It replaces a queued write of the same object."""
         if wait > 0 or self._ready.get(item) != _place(item):  # an object that changes keeps its place
             self.remove(item)
-        entry = self._entries[item] = self._next()
-        self.idle.clear()
+        entry = self._entries[item] = next(self._numbers)
         if wait > 0:
             heapq.heappush(self._waiting, (now + wait, item.ref.sort_key, entry, item))
         else:
@@ -94,7 +92,7 @@ class WriteQueue:
 
     def check_at(self, item: ManagedObject, time: float) -> None:
         """Schedule a check: `due` will return the object at *time*. No write is queued."""
-        number = self._checks[item] = self._next()
+        number = self._checks[item] = next(self._numbers)
         heapq.heappush(self._waiting, (time, item.ref.sort_key, number, item))
         self.wake.set()
 
@@ -182,10 +180,6 @@ class WriteQueue:
     def _has_room(self, ranked: _Line | _Step) -> bool:
         lane = ranked[1]
         return self._in_lane[lane] < lane.room
-
-    def _next(self) -> int:
-        self._numbers += 1
-        return self._numbers
 
 
 def _place(item: ManagedObject) -> _Place:

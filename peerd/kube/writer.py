@@ -193,10 +193,6 @@ class Writer:
             self._alone_from = self._clock.monotonic() + _HANDOVER_SECONDS
         self._queue.wake.set()
 
-    async def idle(self) -> None:
-        """Wait until nothing is left to write, including retries."""
-        await self._queue.idle.wait()
-
     async def run(self) -> None:
         await keep_working(self.work, self._queue.wake)
 
@@ -223,8 +219,6 @@ class Writer:
             now = self._clock.monotonic()
             for item in queue.due(now):
                 self._follow(item, item.check(now))
-            if not queue.pending and not writes:
-                queue.idle.set()
             if not queue.is_ready:
                 return queue.until_due(now)
             if self._permit.remaining() <= 0:

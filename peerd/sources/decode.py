@@ -1,4 +1,4 @@
-"""Turn one object, given as JSON or as a parsed tree, into a record. Errors name the field and its type.
+"""Turn one object, given as a parsed tree, into a record. Errors name the field and its type.
 
 An API server has already checked the objects that it sends. This module checks objects from files before it
 decodes them. It also checks all policies, whatever their source.
@@ -16,6 +16,7 @@ from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.problems.sources import SourceProblem
 from peerd.sources.faulty_policies import POLICIES, check_policy, restrict, restriction
 from peerd.sources.faulty_restrictions import keep_restrictions
+from peerd.sources.malformed import mapping_at
 from peerd.sources.validation import Fault, check_fields, without_nulls
 
 
@@ -26,16 +27,6 @@ class DecodeError(Exception):
         super().__init__(str(diagnostic))
         self.diagnostic = diagnostic
         self.other_faults = other_faults
-
-
-def decode_json(kind: Kind, raw: bytes | msgspec.Raw, where: str = "") -> KubeObject:
-    """Decode the JSON of one object from an API server. Raises DecodeError."""
-    try:
-        return msgspec.json.decode(raw, type=kind.type)
-    except msgspec.ValidationError:
-        return decode_tree(kind, msgspec.json.decode(raw), where)  # it may have nulls
-    except msgspec.DecodeError as error:
-        raise DecodeError(SourceProblem.NotJson(kind.name, "(whole object)", error, where=where)) from error
 
 
 def decode_tree(kind: Kind, tree: object, where: str = "") -> KubeObject:
@@ -78,8 +69,7 @@ def _convert(kind: Kind, tree: Any, where: str) -> KubeObject:
 
 
 def _label(kind: Kind, tree: object) -> str:
-    metadata = tree.get("metadata") if isinstance(tree, Mapping) else None
-    metadata = metadata if isinstance(metadata, Mapping) else {}
+    metadata = mapping_at(tree, "metadata")
     namespace = str(metadata.get("namespace", "default")) if kind.namespaced else ""
     return f"{kind.name}/{ObjectKey(namespace, str(metadata.get('name', '?')))}"
 

@@ -13,6 +13,7 @@ from peerd.model.address import parse_ip, parse_number
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY, PEER_AUTHENTICATION
 from peerd.model.problems.policies import PolicyProblem
+from peerd.sources.malformed import mapping_at
 from peerd.sources.validation import Fault, FaultKind, Path
 
 POLICIES = (AUTHORIZATION_POLICY.name, PEER_AUTHENTICATION.name)
@@ -29,12 +30,10 @@ def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]
     faults = [fault for fault in serious if fault.path[0] not in {"metadata", "status"}]
     if not faults:
         return tree, ""
-    spec = tree.get("spec")
-    spec = spec if isinstance(spec, dict) else {}
     # Drop each field that contains a fault, because its meaning is unknown. `rules` is an exception: a fault
     # inside one rule affects only that rule.
     faulty = {_faulty_field(fault.path) for fault in faults}
-    spec = {name: value for name, value in spec.items() if name not in faulty}
+    spec = {name: value for name, value in mapping_at(tree, "spec").items() if name not in faulty}
     if kind == PEER_AUTHENTICATION.name:
         restricted = {"selector": spec["selector"]} if _has_selector(spec) else {}
         effect = f"callers without an identity are refused {_affected(spec)}"
@@ -101,7 +100,7 @@ def _widen(rule: Any, index: int, faults: list[Fault]) -> Tree:
 
 
 def _has_selector(spec: Tree) -> bool:
-    return isinstance(spec.get("selector"), dict) and bool(spec["selector"].get("matchLabels"))
+    return bool(mapping_at(spec, "selector").get("matchLabels"))
 
 
 def _affected(spec: Tree) -> str:
@@ -131,12 +130,9 @@ _ATTRIBUTES = re.compile(
 
 def check_policy(kind: str, tree: Tree) -> Iterator[Fault]:
     """Find values that have the right type but no meaning, such as an unknown key or an impossible port."""
-    spec = tree.get("spec")
-    if not isinstance(spec, dict):
-        return
+    spec = mapping_at(tree, "spec")
     if kind != AUTHORIZATION_POLICY.name:
-        ports = spec.get("portLevelMtls")
-        for port in ports if isinstance(ports, dict) else ():
+        for port in mapping_at(spec, "portLevelMtls"):
             if not _is_port(port):
                 path: Path = ("spec", "portLevelMtls", f"[{port}]")
                 yield Fault(path, FaultKind.INVALID, f"{port!r} is not a port", "write its number")

@@ -12,7 +12,7 @@ from peerd.model import keys
 from peerd.model.key import ANNOTATIONS, UNREADABLE, Key, similar_key
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import AnnotatedMeta
-from peerd.sources.malformed import earlier_values
+from peerd.sources.malformed import earlier_values, mapping_at
 from peerd.sources.validation import Fault, FaultKind, Path
 
 Tree = dict[Any, Any]
@@ -31,9 +31,9 @@ def keep_restrictions(kind: str, written: Tree, checked: Tree, faults: Sequence[
     lost = [
         each for fault in faults if fault.kind is not FaultKind.CORRECTED for each in _at(written, fault.path)
     ]
-    lost += [each for each in _mapping(written["metadata"], ANNOTATIONS).items() if each[1] is None]
+    lost += [each for each in mapping_at(written["metadata"], ANNOTATIONS).items() if each[1] is None]
     metadata = dict(metadata)
-    if annotations := _mapping(metadata, ANNOTATIONS):
+    if annotations := mapping_at(metadata, ANNOTATIONS):
         # A wrong type in the annotation of another program is no reason to drop the object.
         metadata[ANNOTATIONS] = {
             name: text
@@ -41,7 +41,7 @@ def keep_restrictions(kind: str, written: Tree, checked: Tree, faults: Sequence[
             if isinstance(name, str) and (isinstance(text, str) or similar_key(name))
         }
     for key in _mentioned(kind, lost):
-        metadata[key.place] = _mapping(metadata, key.place) | {key.name: UNREADABLE}
+        metadata[key.place] = mapping_at(metadata, key.place) | {key.name: UNREADABLE}
     return {**checked, "metadata": metadata}
 
 
@@ -79,8 +79,3 @@ def _at(tree: object, path: Path) -> Iterator[tuple[str, object]]:
         yield from _at(tree[name], path[1:])
     else:
         yield from ((name, each) for each in earlier_values(tree, name) or [tree[name]])
-
-
-def _mapping(tree: Tree, name: str) -> Tree:
-    value = tree.get(name)
-    return value if isinstance(value, dict) else {}

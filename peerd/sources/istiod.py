@@ -5,7 +5,7 @@ from collections.abc import Callable
 import msgspec
 
 from peerd.derive.istiod_flags import has_external_ca, istiod_flags, serving_revision
-from peerd.kube.messages import ObjectVersion, object_json
+from peerd.kube.messages import ObjectVersion, object_in
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import DEPLOYMENT
 from peerd.kube.watched_server import WatchedServer
@@ -47,9 +47,9 @@ class IstiodWatch(Handler):
     def has_external_ca(self) -> bool:
         return has_external_ca(self._deployments.values(), self.serving)
 
-    def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
+    def put(self, head: ObjectVersion, line: bytes) -> None:
         try:
-            deployment = msgspec.json.decode(object_json(raw, event=event), type=Deployment)
+            deployment = object_in(line, Deployment)
         except msgspec.ValidationError:
             return
         self._deployments[head.key] = deployment

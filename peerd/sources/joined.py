@@ -20,62 +20,49 @@ class JoinedSource:
 
     async def run(self, sink: Sink) -> None:
         """Send objects to *sink* until cancelled. Raises SourceError if one of the sources raises it."""
-        joined = _Joined(sink, len(self._sources))
-        tasks = [
-            asyncio.ensure_future(source.run(_Part(joined, number)))
-            for number, source in enumerate(self._sources)
-        ]
+        parts: list[_Part] = []
+        parts += [_Part(sink, parts, number) for number in range(len(self._sources))]
+        tasks = [asyncio.ensure_future(self._sources[part.number].run(part)) for part in parts]
         try:
             await asyncio.gather(*tasks)
         finally:
             await cancel_all(*tasks)
 
 
-class _Joined:
-    """Maps every object to its versions. The key of a version is the index of its source."""
-
-    def __init__(self, sink: Sink, sources: int) -> None:
-        self.sink = sink
-        self._unsynced = set(range(sources))
-        self._values: dict[_Key, dict[int, KubeObject]] = {}
-
-    def put(self, number: int, change: ObjectChange) -> ObjectChange | None:
-        key = change.kind, change.key
-        values = self._values.get(key, {})
-        before = values[min(values)] if values else None
-        if change.object is None:
-            values = {each: value for each, value in values.items() if each != number}
-        else:
-            values = {**values, number: change.object}
-        if values:
-            self._values[key] = values
-        else:
-            self._values.pop(key, None)
-        after = values[min(values)] if values else None
-        return None if after == before else ObjectChange(change.kind, change.key, after)
-
-    def synced(self, number: int) -> None:
-        self._unsynced.discard(number)
-        if not self._unsynced:
-            self.sink.synced()
-
-
 class _Part:
-    def __init__(self, joined: _Joined, number: int) -> None:
-        self._joined = joined
-        self._number = number
+    """The `Sink` of the source with the index *number*. *parts* has the sinks of all sources."""
+
+    def __init__(self, sink: Sink, parts: Sequence["_Part"], number: int) -> None:
+        self._sink = sink
+        self._parts = parts
+        self.number = number
+        self.objects: dict[_Key, KubeObject] = {}
+        self.is_synced = False
 
     def apply(self, changes: Sequence[ObjectChange]) -> None:
-        joined = [change for each in changes if (change := self._joined.put(self._number, each)) is not None]
+        joined = []
+        for change in changes:
+            key = change.kind, change.key
+            before = self._first(key)
+            self.objects.pop(key, None)
+            if change.object is not None:
+                self.objects[key] = change.object
+            if (after := self._first(key)) != before:
+                joined.append(ObjectChange(*key, after))
         if joined:
-            self._joined.sink.apply(joined)
+            self._sink.apply(joined)
+
+    def _first(self, key: _Key) -> KubeObject | None:
+        return next((part.objects[key] for part in self._parts if key in part.objects), None)
 
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:
-        self._joined.sink.apply_generated(changes)
+        self._sink.apply_generated(changes)
 
     def synced(self) -> None:
-        self._joined.synced(self._number)
+        self.is_synced = True
+        if all(part.is_synced for part in self._parts):
+            self._sink.synced()
 
     def report(self, where: str, diagnostics: tuple[Diagnostic, ...]) -> None:
         # Without the number, two sources with the same *where* would clear each other's problems.
-        self._joined.sink.report(f"{self._number}/{where}", diagnostics)
+        self._sink.report(f"{self.number}/{where}", diagnostics)

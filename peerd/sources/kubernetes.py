@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from peerd.kube.base import ApiTransport
-from peerd.kube.messages import ObjectVersion
+from peerd.kube.messages import ObjectVersion, object_in
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import CRL_CONFIG_MAP, ISSUERS_CONFIG_MAP, resource_of
 from peerd.kube.watched_server import WatchedServer
@@ -27,7 +27,7 @@ from peerd.model.kube.kinds import CONFIG_MAP, INGRESS, KINDS, POD, Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.problems.sources import SourceProblem
 from peerd.sources.base import Sink
-from peerd.sources.decode import DecodeError, decode_checked, decode_json, decode_tree
+from peerd.sources.decode import DecodeError, decode_checked, decode_tree
 from peerd.sources.faulty_policies import POLICIES
 
 _FIRST_BATCH_SECONDS = 0.05
@@ -186,17 +186,15 @@ class KindObjects(Handler):
         self._can_be_generated = kind.name in GENERATED_KINDS
         self._generated: set[ObjectKey] = set()
         self._faulty: set[ObjectKey] = set()
-        event = msgspec.defstruct(f"{kind.name}Event", [("object", kind.type)], frozen=True, gc=False)
-        self._event: msgspec.json.Decoder[Any] = msgspec.json.Decoder(event)
 
-    def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
+    def put(self, head: ObjectVersion, line: bytes) -> None:
         key = head.key
         problems: tuple[Diagnostic, ...] = ()
         try:
             if self._kind.name in POLICIES:
-                value, problems = self._decode_policy(raw, event=event)
+                value, problems = self._decode_policy(line)
             else:
-                value = self._decode_event(raw) if event else decode_json(self._kind, raw)
+                value = self._decode(line)
         except DecodeError as error:
             self._faulty.add(key)
             self._report(key, (error.diagnostic,))
@@ -205,7 +203,7 @@ class KindObjects(Handler):
             (self._faulty.add if problems else self._faulty.discard)(key)
             self._report(key, problems)
         if self._can_be_generated and _may_be_generated(value):
-            tree = _parse(raw, event=event)
+            tree = object_in(line, dict)
             if is_derived(self._kind.name, tree["metadata"]):
                 self._put_generated(key, tree)
                 return
@@ -241,27 +239,19 @@ class KindObjects(Handler):
         self._batcher.put_generated(GeneratedChange(self._kind.name, key, None))
         return True
 
-    def _decode_event(self, line: bytes | msgspec.Raw) -> KubeObject:
+    def _decode(self, line: bytes) -> KubeObject:
         try:
-            value: KubeObject = self._event.decode(line).object
+            return object_in(line, self._kind.type)
         except msgspec.ValidationError:
-            return decode_tree(self._kind, _parse(line, event=True))  # it may have nulls
-        return value
+            return decode_tree(self._kind, object_in(line, dict))  # it may have nulls
 
-    def _decode_policy(
-        self, raw: bytes | msgspec.Raw, *, event: bool
-    ) -> tuple[KubeObject, tuple[Diagnostic, ...]]:
-        value, faults, problems = decode_checked(self._kind, _parse(raw, event=event))
+    def _decode_policy(self, line: bytes) -> tuple[KubeObject, tuple[Diagnostic, ...]]:
+        value, faults, problems = decode_checked(self._kind, object_in(line, dict))
         label = f"{self._kind.name}/{value.key}"
         return value, (*problems, *(fault.diagnostic(label, "") for fault in faults))
 
     def _report(self, key: ObjectKey, diagnostics: tuple[Diagnostic, ...]) -> None:
         self._batcher.report(f"{self._kind.name}/{key}", diagnostics)
-
-
-def _parse(raw: bytes | msgspec.Raw, *, event: bool) -> dict[str, Any]:
-    tree = msgspec.json.decode(raw)
-    return tree["object"] if event else tree  # type: ignore[no-any-return]
 
 
 def _may_be_generated(value: KubeObject) -> bool:

@@ -58,9 +58,14 @@ def may_begin_manifests(beginning: bytes) -> bool:
     return b"apiVersion" in beginning.replace(b"\0", b"") or file_may_restrict(beginning)
 
 
+def mapping_at(tree: object, name: str) -> Tree:
+    """Return the field *name*; empty if it is missing or is no mapping."""
+    value = tree.get(name) if isinstance(tree, dict) else None
+    return value if isinstance(value, dict) else {}
+
+
 def name_in(tree: Tree) -> str:
-    metadata = tree.get("metadata")
-    name = metadata.get("name") if isinstance(metadata, dict) else None
+    name = mapping_at(tree, "metadata").get("name")
     return name if isinstance(name, str) else ""
 
 
@@ -114,8 +119,7 @@ _MORE = re.compile(
 
 def unfinished(listing: Tree) -> str:
     """Return the field in which a list says that it is a page of a longer list, or that an error occurred."""
-    metadata = listing.get("metadata")
-    for prefix, tree in (("metadata.", metadata if isinstance(metadata, dict) else {}), ("", listing)):
+    for prefix, tree in (("metadata.", mapping_at(listing, "metadata")), ("", listing)):
         for key, value in tree.items():
             if value and _MORE.fullmatch(str(key)):
                 return f"{prefix}{key}"

@@ -123,8 +123,7 @@ def with_last_good_objects(manifest: Manifest, previous: Manifest, where: str) -
 
 def labels_of(keys: Iterable[FileKey]) -> str:
     """Name the first three objects, and count the others."""
-    labels = [f"{kind}/{key}" for kind, key in sorted(keys)]
-    return some(labels)
+    return some([f"{kind}/{key}" for kind, key in sorted(keys)])
 
 
 def _hidden(manifest: Manifest, previous: Manifest) -> Iterator[FileKey]:
@@ -221,8 +220,7 @@ class _Parser:
                 Malformed(), SourceProblem.NeitherObjectNorList(place, "kind", kind_name), blocks_start=True
             )
             return
-        metadata = tree.get("metadata")
-        metadata = metadata if isinstance(metadata, dict) else {}
+        metadata = malformed.mapping_at(tree, "metadata")
         parts = [kind_name, metadata.get("namespace"), metadata.get("name", "?")]
         unknown = UnknownKind(api_version, kind_name, "/".join(str(part) for part in parts if part))
         if fix := _unknown_kind_fix(tree, kind_name, intended):
@@ -238,8 +236,7 @@ class _Parser:
         self.unknown.setdefault((api_version, kind_name), unknown)
 
     def _add_object(self, tree: dict[Any, Any], kind: Kind, place: str) -> None:
-        metadata = tree.get("metadata")
-        metadata = metadata if isinstance(metadata, dict) else {}
+        metadata = malformed.mapping_at(tree, "metadata")
         name = metadata.get("name")
         if not isinstance(name, str) or not name:
             missing = name in (None, "")
@@ -324,7 +321,6 @@ def _unknown_kind_fix(tree: dict[Any, Any], kind_name: str, intended: str) -> st
         kind = KINDS_BY_NAME[kind_name]
         version = f"{kind.group}/{kind.versions[0]}".lstrip("/")
         return f"write apiVersion: {version}, if you mean the {kind_name} that peerd knows"
-    spec = tree.get("spec")
-    if isinstance(spec, dict) and ("template" in spec or "jobTemplate" in spec):
+    if malformed.mapping_at(tree, "spec").keys() & {"template", "jobTemplate"}:
         return "write its Pods, each with a status.podIP, because no controller creates Pods from files"
     return f"write kind: {intended}, if that is meant" if intended else ""

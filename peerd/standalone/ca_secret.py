@@ -12,14 +12,13 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
-import msgspec
 import structlog
 
 from peerd.identity import ca_create
 from peerd.identity.ca_bundle import BundleError, CaBundle, bundle_of
 from peerd.kube.base import CONFLICT, FORBIDDEN, ApiError
 from peerd.kube.client import KubeClient
-from peerd.kube.messages import ObjectVersion, object_json
+from peerd.kube.messages import ObjectVersion, object_in
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import OPERATOR_CA, SECRET, SELF_SIGNED_CA
 from peerd.kube.watched_server import WatchedServer
@@ -64,8 +63,8 @@ class CaSecret(Handler):
 
     # -- Handler -----------------------------------------------------------------------------------------
 
-    def put(self, _head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        tree = msgspec.json.decode(object_json(raw, event=event))
+    def put(self, _head: ObjectVersion, line: bytes) -> None:
+        tree = object_in(line, dict)
         try:
             bundle = _read(self._label, tree, self._clock.time(), self._name)
         except BundleError as error:
@@ -98,7 +97,7 @@ class _UnusedSecret(Handler):
     def __init__(self, report: Callable[[str], None]) -> None:
         self._report = report
 
-    def put(self, head: ObjectVersion, _raw: bytes | msgspec.Raw, *, event: bool) -> None:  # noqa: ARG002
+    def put(self, head: ObjectVersion, _line: bytes) -> None:
         self._report(
             f"Secret/{head.key}: appeared while {SELF_SIGNED_CA} signs; to use it, add its root to"
             f" root-cert.pem of {SELF_SIGNED_CA}, wait until all workloads trust the root, then restart peerd"

@@ -21,7 +21,7 @@ from peerd.identity.pem import PemError, read_certificates
 from peerd.kube.base import NOT_FOUND, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit, while_held
-from peerd.kube.messages import ObjectVersion, object_json
+from peerd.kube.messages import ObjectVersion, object_in
 from peerd.kube.rate_limits import ObjectLimits, Overload
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import CONFIG_MAP, CRL_CONFIG_MAP, ROOTS_CONFIG_MAP, ROOTS_KEY
@@ -265,9 +265,9 @@ class _ConfigMapHandler(Handler):
         self._name = name
         self._config_maps = config_maps
 
-    def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
+    def put(self, head: ObjectVersion, line: bytes) -> None:
         try:
-            found = msgspec.json.decode(object_json(raw, event=event), type=_ConfigMap)
+            found = object_in(line, _ConfigMap)
         except msgspec.ValidationError:
             found = _ConfigMap()  # overwrite it
         by_istiod = _Writer(_ISTIOD) in found.metadata.managed_fields

@@ -1,6 +1,5 @@
 """Pods from a real API server decode to the same objects, whether they are sent as protobuf or JSON."""
 
-import json
 from contextlib import aclosing
 
 import pytest
@@ -9,7 +8,7 @@ from peerd.kube.base import ApiError
 from peerd.kube.messages import Event, MalformedResponseError
 from peerd.kube.pod_events import read_pod_event, read_pod_page
 from peerd.model.kube.kinds import POD
-from peerd.sources.decode import decode_json
+from peerd.sources.decode import decode_tree
 from tests.support.apiserver import ApiServer
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.kube_read import connect
@@ -90,7 +89,7 @@ async def test_a_pod_as_protobuf_is_the_pod_as_json(api_server, request):
     for pod in (PLAIN, RICH):
         event, tree = latest[pod["metadata"]["name"]], api_server.admin.get(pod)
         assert tree is not None
-        assert event.object == decode_json(POD, json.dumps(tree).encode())
+        assert event.object == decode_tree(POD, tree)
         assert event.head.version == tree["metadata"]["resourceVersion"]
         assert event.head.uid == tree["metadata"]["uid"]
 
@@ -111,7 +110,7 @@ async def test_pages_as_protobuf_have_the_pods_of_the_list_as_json(api_server):
     same, no_token, rest = read_pod_page((await _list(api_server, **{"continue": token})).body)
     assert (same, no_token) == (version, "")
     assert [(each.head.version, each.object) for each in (*first, *rest)] == [
-        (tree["metadata"]["resourceVersion"], decode_json(POD, json.dumps(tree).encode())) for tree in listed
+        (tree["metadata"]["resourceVersion"], decode_tree(POD, tree)) for tree in listed
     ]
 
 

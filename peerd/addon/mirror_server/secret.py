@@ -11,7 +11,7 @@ import structlog
 from peerd.addon.mirror_server.kubeconfigs import SecretEntry, read_entry
 from peerd.kube.base import CONFLICT, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
-from peerd.kube.messages import ObjectVersion, object_json
+from peerd.kube.messages import ObjectVersion, object_in
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import SECRET
 from peerd.kube.watched_server import WatchedServer
@@ -130,10 +130,10 @@ class MirrorSecret(Handler):
         self._write_error = error
         return not error
 
-    def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
+    def put(self, head: ObjectVersion, line: bytes) -> None:
         """Handle a listed, added or changed Secret: if it is ours, decode and load it."""
         if head.key.name == self.name:
-            self._load(msgspec.json.decode(object_json(raw, event=event), type=_MirrorSecretObject))
+            self._load(object_in(line, _MirrorSecretObject))
 
     def delete(self, key: ObjectKey) -> None:
         """Handle a deleted Secret: if it is ours, forget its content."""

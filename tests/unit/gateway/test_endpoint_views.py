@@ -98,9 +98,9 @@ def test_a_replica_at_an_unknown_place_gets_endpoints_unchanged():
 def test_places_without_gateways_are_forgotten():
     views = GatewayViews(GatewayPlaces())
     held = [views.view(replica(place=f"r1/{number}")) for number in range(20)]
-    assert len(views) == 20
+    assert len(views._views) == 20
     del held[1:]
-    assert len(views) == 1
+    assert len(views._views) == 1
 
 
 @pytest.mark.parametrize("prefers", [(Scope.REGION,), (Scope.REGION, Scope.ZONE), ()])

@@ -78,7 +78,7 @@ async def test_a_deeply_nested_object_leaves_a_list_and_a_watch_readable(rig):
     async with rig.connected(handler) as transport:
         page = read_page((await transport.request("GET", "/list")).body)
         (line,) = await all_lines(transport)
-    assert [head.key.name for head, _ in page.items] == ["{[", "b"]
+    assert [event.head.key.name for event in page.items] == ["{[", "b"]
     assert read_event(line).head.key.name == "{["
 
 

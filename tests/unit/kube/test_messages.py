@@ -6,9 +6,9 @@ import pytest
 
 from peerd.kube.base import EXPIRED
 from peerd.kube.messages import (
-    Event,
     MalformedResponseError,
     ObjectVersion,
+    object_in,
     read_event,
     read_page,
     version_number,
@@ -36,7 +36,8 @@ def line(type_, tree):
 
 @pytest.mark.parametrize("type_", ["ADDED", "MODIFIED", "DELETED"])
 def test_an_event_names_its_object_and_version(type_):
-    assert read_event(line(type_, POD)) == Event(type_, ObjectVersion(ObjectKey("shop", "web"), "u1", "12"))
+    event = read_event(line(type_, POD))
+    assert (event.type, event.head) == (type_, ObjectVersion(ObjectKey("shop", "web"), "u1", "12"))
 
 
 def test_an_object_of_the_cluster_has_no_namespace():
@@ -62,7 +63,7 @@ def test_a_bookmark_has_a_version_and_can_end_the_first_list():
 )
 def test_an_error_is_a_status(status, code, retry_after):
     event = read_event(line("ERROR", {"kind": "Status", "metadata": {}, **status}))
-    assert (event.type, event.code, event.retry_after) == ("ERROR", code, retry_after)
+    assert (event.type, event.error.status, event.error.retry_after) == ("ERROR", code, retry_after)
 
 
 @pytest.mark.parametrize(
@@ -90,9 +91,9 @@ def test_a_page_has_its_objects_and_the_next_page():
     body = {"metadata": {"resourceVersion": "30", "continue": "next"}, "items": [POD]}
     page = read_page(json.dumps(body).encode())
     assert (page.version, page.next) == ("30", "next")
-    ((head, raw),) = page.items
-    assert head == ObjectVersion(ObjectKey("shop", "web"), "u1", "12")
-    assert json.loads(bytes(raw)) == POD
+    (event,) = page.items
+    assert event.head == ObjectVersion(ObjectKey("shop", "web"), "u1", "12")
+    assert object_in(event.line, dict) == POD
 
 
 def test_a_page_may_be_empty():

@@ -19,7 +19,7 @@ def test_only_objects_that_were_written_lately_are_remembered():
     limits = ObjectLimits(0.1, 5)
     for number in range(1000):
         limits.take(number, float(number))
-    assert len(limits) <= 12
+    assert len(limits._buckets) <= 12
 
 
 async def test_the_loop_works_when_it_is_due_and_when_it_is_woken():

@@ -39,9 +39,8 @@ class Recorder(Handler):
         self.problems = []
         self._more = asyncio.Event()
 
-    def put(self, head, raw, *, event):
-        tree = json.loads(bytes(raw))
-        tree = tree["object"] if event else tree
+    def put(self, head, line):
+        tree = json.loads(line)["object"]
         self.objects[head.key.name] = (tree.get("status") or tree.get("spec") or {}).get("podIP", "")
         self.events.append(f"+{head.key.name}")
         self._more.set()

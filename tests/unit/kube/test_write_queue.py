@@ -83,11 +83,9 @@ def test_a_new_object_can_have_the_name_of_a_forgotten_one(queue):
 
 
 def test_a_queued_write_wakes_the_writer(queue):
-    assert queue.idle.is_set()
     queue.wake.clear()
     queue.add(managed("a"), 0.0, 0.0)
     assert queue.wake.is_set()
-    assert not queue.idle.is_set()
 
 
 def test_a_server_that_does_not_answer_gets_few_reports_but_still_the_objects_that_calls_need(queue):

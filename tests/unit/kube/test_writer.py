@@ -265,16 +265,6 @@ async def test_kinds_that_nobody_watches_are_listed_at_the_start():
     assert rig.api.writes == []
 
 
-async def test_the_writer_is_idle_when_everything_is_written(rig):
-    import asyncio
-
-    running = asyncio.ensure_future(rig.writer.run())
-    rig.writer.ensure(REF, entry())
-    await asyncio.wait_for(rig.writer.idle(), 30)
-    assert rig.spec() is not None
-    running.cancel()
-
-
 async def test_an_object_that_waits_for_its_finalizers_is_deleted_once():
     rig = WriterRig(watch=False)
     ending = entry()

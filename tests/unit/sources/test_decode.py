@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from peerd.model.kube.istio import MutualTls
-from peerd.model.kube.kinds import NODE, PEER_AUTHENTICATION, POD, SERVICE
-from peerd.sources.decode import DecodeError, decode_json, decode_tree
+from peerd.model.kube.kinds import PEER_AUTHENTICATION, POD, SERVICE
+from peerd.sources.decode import DecodeError, decode_tree
 
 POD_TREE = {
     "apiVersion": "v1",
@@ -21,14 +21,14 @@ POD_TREE = {
 
 
 def test_json_and_tree_give_the_same_record():
-    assert decode_json(POD, json.dumps(POD_TREE).encode()) == decode_tree(POD, POD_TREE)
+    assert msgspec.json.decode(json.dumps(POD_TREE), type=POD.type) == decode_tree(POD, POD_TREE)
 
 
 def test_null_fields_are_ignored():
     """API servers send `null` for empty lists of some kinds."""
     with_null = {**POD_TREE, "status": {"podIP": "10.0.0.1", "conditions": None}}
     without = {**POD_TREE, "status": {"podIP": "10.0.0.1"}}
-    assert decode_json(POD, msgspec.json.encode(with_null)) == decode_tree(POD, without)
+    assert decode_tree(POD, with_null) == decode_tree(POD, without)
 
 
 @pytest.mark.provokes("WrongType")
@@ -62,9 +62,3 @@ def test_keys_that_yaml_parses_as_numbers_or_booleans_become_text():
     policy = decode_tree(PEER_AUTHENTICATION, tree)
     assert policy.metadata.labels == {"true": "a", "2": "b"}
     assert policy.spec.port_level_mtls == {"9090": MutualTls("STRICT")}
-
-
-@pytest.mark.provokes("NotJson")
-def test_invalid_json_is_reported():
-    with pytest.raises(DecodeError, match=r"Node: \(whole object\): is not JSON"):
-        decode_json(NODE, b"{")

@@ -96,8 +96,7 @@ class StoredObject:
         self.problems = problems
 
 
-@pytest.mark.parametrize("event", [False, True])
-def test_unknown_fields_from_an_api_server_allow_no_more_callers(event):
+def test_unknown_fields_from_an_api_server_allow_no_more_callers():
     rule = {"from": [{"source": {"namespaces": ["x"]}}], "newer": {"than": "peerd"}}
     stored = StoredObject()
     for kind, policy, spec in (
@@ -105,8 +104,8 @@ def test_unknown_fields_from_an_api_server_allow_no_more_callers(event):
         (PEER_AUTHENTICATION, PEER, {"newer": {"than": "peerd"}}),
     ):
         tree = {**policy, "spec": spec}
-        raw = json.dumps({"type": "ADDED", "object": tree} if event else tree).encode()
-        KindObjects(kind, stored).put(ObjectVersion(ObjectKey("n", "p"), "u", "1"), raw, event=event)
+        raw = json.dumps({"type": "ADDED", "object": tree}).encode()
+        KindObjects(kind, stored).put(ObjectVersion(ObjectKey("n", "p"), "u", "1"), raw)
         assert stored.value.spec.doubtful
         assert any("newer" in problem.field for problem in stored.problems)
         if kind is AUTHORIZATION_POLICY:

@@ -22,10 +22,10 @@ class Rig:
         server = WatchedServer(None, "istio-system", random.Random(1))
         self.watch = IstiodWatch(server, "", self.reported.append)
 
-    def put(self, tree, *, event=False):
-        raw = {"type": "MODIFIED", "object": tree} if event else tree
+    def put(self, tree):
+        raw = {"type": "MODIFIED", "object": tree}
         head = ObjectVersion(KEY, "uid", "1")
-        self.watch.put(head, json.dumps(raw).encode(), event=event)
+        self.watch.put(head, json.dumps(raw).encode())
 
 
 @pytest.fixture
@@ -45,10 +45,10 @@ def test_flags_are_reported_only_after_the_list_is_complete(rig):
 def test_each_change_is_reported_once(rig):
     rig.put(deployment(RIGHT))
     rig.watch.listed()
-    rig.put(deployment(RIGHT) | {"status": {"readyReplicas": 1}}, event=True)
+    rig.put(deployment(RIGHT) | {"status": {"readyReplicas": 1}})
     rig.watch.listed()
     assert rig.reported == [SAFE]
-    rig.put(deployment({MULTI_NETWORK: "false"}), event=True)
+    rig.put(deployment({MULTI_NETWORK: "false"}))
     assert [each.safe for each in rig.reported] == [True, False]
 
 
@@ -57,14 +57,14 @@ def test_a_deleted_istiod_changes_nothing(rig):
     rig.watch.listed()
     rig.watch.delete(KEY)
     assert rig.reported == [SAFE]
-    rig.put(deployment({}), event=True)
+    rig.put(deployment({}))
     assert not rig.reported[-1].safe
 
 
 def test_an_invalid_deployment_changes_nothing(rig):
     rig.put(deployment(RIGHT))
     rig.watch.listed()
-    rig.put({**deployment({}), "spec": []}, event=True)
+    rig.put({**deployment({}), "spec": []})
     assert rig.reported == [SAFE]
 
 
@@ -85,5 +85,5 @@ def test_a_missing_right_is_reported(rig):
 def test_an_external_ca_behind_istiod_is_noticed(rig):
     rig.put(deployment(RIGHT))
     assert not rig.watch.has_external_ca()
-    rig.put(deployment({**RIGHT, "EXTERNAL_CA": "ISTIOD_RA_KUBERNETES_API"}), event=True)
+    rig.put(deployment({**RIGHT, "EXTERNAL_CA": "ISTIOD_RA_KUBERNETES_API"}))
     assert rig.watch.has_external_ca()
