@@ -45,7 +45,6 @@ from peerd.observe.page.history import History
 from peerd.observe.peer_dials import PeerDials
 from peerd.observe.problems import DERIVED, Problems
 from peerd.peering.shared_view import OwnView
-from peerd.peering.targets import resolve_host
 from peerd.publish.admitted_clusters import Admitted
 from peerd.publish.allocator import Allocator, DiskAllocator
 from peerd.publish.disk_allocations import DiskAllocations
@@ -69,8 +68,7 @@ class Components:
 
     def __init__(self, config: ServeConfig, parts: Parts, debug_type: _DebugType) -> None:
         self.config = config
-        resolve = parts.network.relay.watching(parts.resolve or resolve_host)
-        self.parts = parts = dataclasses.replace(parts, resolve=resolve)
+        self.parts = parts = dataclasses.replace(parts, resolve=parts.network.relay.watching(parts.resolve))
         self._not_ready = "the sources have not been read yet"
         self._ready = asyncio.Event()
 
@@ -103,7 +101,9 @@ class Components:
         self.objects = Intake(self.problems)
         self.inventories, self._source = self._build_inventories(state)
 
-        self.calls = self._build_call_watch()
+        # With an API server, it starts from the written conditions.
+        self.calls = CallWatch(config.cluster_id) if publishing is None else publishing.statuses.calls
+        self.calls.link_changed = self._path_changed
         self.history = History(parts.clock, config.cluster_id, self.world.served_names)
         self.registry = ConnectionRegistry()
         self.federation = Federation(
@@ -287,13 +287,6 @@ class Components:
         )
         self.federation.follow_members(links.wake)
         return links
-
-    def _build_call_watch(self) -> CallWatch:
-        """With an API server, it starts from the written conditions."""
-        own = self.own_cluster
-        calls = CallWatch(self.config.cluster_id) if own is None else own.publishing.statuses.calls
-        calls.link_changed = self._path_changed
-        return calls
 
     def _path_changed(self, key: ObjectKey) -> None:
         self.history.peer_changed(key, self.federation.table.row(key), self.paths.of(key))

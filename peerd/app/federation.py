@@ -55,7 +55,6 @@ from peerd.peering.removed_peers import RemovedPeers
 from peerd.peering.renewals.exchange import SUCCESSION_METHOD, Exchange
 from peerd.peering.renewals.linked_clusters import LinkedClusters
 from peerd.peering.server import PeerService
-from peerd.peering.targets import resolve_host
 from peerd.publish.import_snapshots import ImportSnapshots
 from peerd.publish.snapshot_stores import InConfigMap, InDirectory, SnapshotStore
 from peerd.transport.base import Handler
@@ -220,7 +219,7 @@ class Federation:
             table=self.table,
             clock=parts.clock,
             source=parts.random,
-            resolve=parts.resolve or resolve_host,
+            resolve=parts.resolve,
             owner=self.owner_of_announced,
             rules=self._rules,
             derived=self._derived,

@@ -10,7 +10,6 @@ from peerd.app.federation import Federation
 from peerd.app.intake import Intake
 from peerd.app.kube import Kube
 from peerd.app.parts import Parts
-from peerd.app.pipeline import derivation_settings
 from peerd.app.publishing import Publishing
 from peerd.derive.commit import Commit
 from peerd.kube.resources import SERVICE_IMPORT
@@ -41,7 +40,7 @@ class OwnCluster:
         self._kube = kube
         self._emit = emit
         self.flags_known = asyncio.Event()
-        if not derivation_settings(config).mode.has_istiod:
+        if not config.mode.has_istiod:
             self.flags_known.set()
         self.flags: IstiodFlags | None = None
         """The flags of the istiod that runs beside peerd; None until they are known."""
@@ -53,7 +52,7 @@ class OwnCluster:
             emit,
             parts.clock,
             system_namespace=config.system_namespace,
-            has_istiod=derivation_settings(config).mode.has_istiod,
+            has_istiod=config.mode.has_istiod,
         )
 
     def follow(self, intake: Intake) -> None:

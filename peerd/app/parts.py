@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
+from peerd.peering.targets import resolve_host
 from peerd.probes.base import Probe
 from peerd.probes.handshakes import TlsProbe
 from peerd.sources.base import Source
@@ -82,8 +83,8 @@ class Parts:
     clock: Clock = field(default_factory=SystemClock)
     random: Random = field(default_factory=SystemRandom)
     network: Network = field(default_factory=SystemNetwork)
-    resolve: Callable[[str], Awaitable[list[str]]] | None = None
-    """Returns the addresses of a host name. If this field is None, the system's resolver is used."""
+    resolve: Callable[[str], Awaitable[list[str]]] = resolve_host
+    """Returns the addresses of a host name."""
     kube: "Kube | None" = None
     """The API server, if the objects come from one."""
     disk: Disk = field(default_factory=Disk)

@@ -11,7 +11,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Affected, PathQuality, Probed, Reason
 from peerd.model.trust_domains import Refusal
 from peerd.observe.page.verdicts import Paths
-from peerd.peering.targets import resolve_host, resolver_of_announced
+from peerd.peering.targets import resolver_of_announced
 from peerd.probes.agreement import ReplicaAgreement
 from peerd.probes.failed_tunnels import FailedTunnels, read_failures
 from peerd.probes.prober import Prober
@@ -57,11 +57,10 @@ class PeerPaths:
         self._affected = affected
         self._refusals: dict[ObjectKey, Refusal] = {}
         self._failed_tunnels = FailedTunnels(read_failures, emit)
-        resolve = parts.resolve or resolve_host
         self._prober = Prober(
             clock=parts.clock,
-            resolve=resolve,
-            resolve_announced=resolver_of_announced(resolve, owner),
+            resolve=parts.resolve,
+            resolve_announced=resolver_of_announced(parts.resolve, owner),
             changed=self._probed,
             measures_loss=True,
             silenced=silenced,

@@ -30,7 +30,7 @@ from peerd.model.steps import run_to_end
 from peerd.observe.debug import Snapshot
 from peerd.observe.problems import WAITING_FOR_POLICIES, waiting_for
 from peerd.peering.shared_view import share
-from peerd.peering.targets import resolve_host, resolver_of_announced
+from peerd.peering.targets import resolver_of_announced
 from peerd.status.call_watch import REVIEW_SECONDS
 from peerd.transport.base import Server
 from peerd.transport.tasks import cancel_all
@@ -54,7 +54,7 @@ class Peerd(Components):
     def __init__(self, config: ServeConfig, parts: Parts) -> None:
         super().__init__(config, parts, partial(debug_type, self))
         self._views = Views(self)
-        self._port_override = PortOverrideCheck(config, self.pipeline.submit, config.id_at_ca)
+        self._port_override = PortOverrideCheck(config, self.pipeline.submit)
         self._servers: list[Server] = []
         self._tasks: list[asyncio.Task[None]] = []
         self._errors: asyncio.Queue[BaseException] = asyncio.Queue()  # the errors of failed tasks
@@ -327,7 +327,7 @@ class Peerd(Components):
             exchange=self._renewals.exchange(tls),
         )
         self._run(self._renewals.run(tls, self.federation.reconnect, self.problems))
-        resolve = self.parts.resolve or resolve_host
+        resolve = self.parts.resolve
         self.dials.start(tls, resolve, resolver_of_announced(resolve, self.world.own_addresses.owner))
         self._run(self.paths.run(self.identity.probe_tls(tls)))
         server = self.parts.network.listen_peers(self.config.peer_addr, handlers, tls)

@@ -7,7 +7,6 @@ peerd requests the Envoy clusters of a waypoint without Services, once for each 
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
 from typing import NamedTuple
 
 from peerd.addon.mirror_server.readers import is_ready_istiod
@@ -22,6 +21,7 @@ from peerd.model.resource import DELTA_METHOD
 from peerd.transport.address import join_address
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.named_channel import NamedChannel
+from peerd.transport.tasks import is_set_within
 
 XDS_PORT = 15012
 _ANSWER_SECONDS = 5.0
@@ -38,15 +38,10 @@ class _IstiodPod(NamedTuple):
 
 
 class PortOverrideCheck:
-    """Follows the Pods of istiod, and gives their common answer to *emit*. Without a Pod, the last stays.
+    """Follows the Pods of istiod, and gives their common answer to *emit*. Without a Pod, the last stays."""
 
-    *cluster* is istiod's name for this cluster, which it compares with that of our token.
-    """
-
-    def __init__(
-        self, config: ServeConfig, emit: Callable[[Sequence[Change]], None], cluster: str = ""
-    ) -> None:
-        self._config, self._emit, self._cluster = config, emit, cluster
+    def __init__(self, config: ServeConfig, emit: Callable[[Sequence[Change]], None]) -> None:
+        self._config, self._emit = config, emit
         self._pods: dict[str, _IstiodPod] = {}
         self._answers: dict[str, PortOverride] = {}  # by template
         self._failures = Counter[str]()
@@ -67,8 +62,7 @@ class PortOverrideCheck:
 
     async def first_answer(self) -> None:
         """Wait briefly for the ready istiods, so that a new replica starts with the same mirrors."""
-        with suppress(TimeoutError):
-            await asyncio.wait_for(self._has_asked.wait(), _START_SECONDS)
+        await is_set_within(self._has_asked, _START_SECONDS)
 
     async def run(self) -> None:
         """Ask each new istiod until it answers. Runs until cancelled."""
@@ -78,10 +72,7 @@ class PortOverrideCheck:
             if self._told or not self._failures:
                 self._has_asked.set()
             tries = min(self._failures.values(), default=0)
-            pause = _PAUSE_SECONDS * min(tries, _TRIES)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(pause if tries else None):
-                    await self._changed.wait()
+            await is_set_within(self._changed, _PAUSE_SECONDS * min(tries, _TRIES) if tries else None)
 
     async def _ask_all(self) -> None:
         pods = list(self._pods.values())
@@ -132,9 +123,9 @@ class PortOverrideCheck:
         )
         try:
             async with asyncio.timeout(_ANSWER_SECONDS):
-                headers = {"authorization": f"Bearer {token}", "clusterid": self._cluster}
+                headers = {"authorization": f"Bearer {token}", "clusterid": config.id_at_ca}
                 stream = await channel.open(DELTA_METHOD, headers)
-                await stream.send(clusters_request(config.system_namespace, self._cluster))
+                await stream.send(clusters_request(config.system_namespace, config.id_at_ca))
                 response = await stream.receive()
         finally:
             await channel.close()

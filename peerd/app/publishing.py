@@ -16,7 +16,6 @@ from peerd.derive.commit import Commit
 from peerd.gateway.controller import GatewayController
 from peerd.gateway.manifests import Installation
 from peerd.identity.other_roots import OtherRoots
-from peerd.identity.trusted_domains import TrustedDomains
 from peerd.kube.base import ApiError, ApiTransport, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.istiod_webhook import find_problem
@@ -28,7 +27,6 @@ from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
 from peerd.observe.debug import PublishingView
@@ -96,8 +94,7 @@ class Publishing:
             settings=derivation_settings(config),
         )
         self._other_roots = OtherRoots(derivation_settings(config))
-        self._domains = TrustedDomains(config.system_namespace)
-        self._gateways = self._gateway_controller(objects) if config.gateway_image else None
+        self._gateways = self._gateway_controller() if config.gateway_image else None
         self._leftovers = RemoteSecrets(transport, self.events, config.system_namespace, source)
         self.diagnostics: tuple[Diagnostic, ...] = ()
         """Problems of the cluster itself, not of an object that a user wrote."""
@@ -136,15 +133,10 @@ class Publishing:
         return True
 
     def applied(self, changes: Sequence[ObjectChange]) -> None:
-        self._other_roots.apply(changes)
-        self._domains.apply(changes)
         if self._gateways is not None:
-            self._gateways.admit(self._domains.entries)
+            self._other_roots.apply(changes)
+            self._gateways.apply(changes)
         for change in changes:
-            if self._gateways is not None and change.kind == "Gateway":
-                self._gateways.object(
-                    change.key, change.object if isinstance(change.object, Gateway) else None
-                )
             if change.kind in STATUS_KINDS:
                 self.statuses.update_object(change.kind, change.key, change.object)
                 self._changed.set()
@@ -156,16 +148,8 @@ class Publishing:
 
     def committed(self, commit: Commit) -> None:
         self.statuses.update_names(commit.federation)
-        if self._gateways is not None and commit.info is not None:
-            self._gateways.join(commit.info.trust_domain)
-        for _, issuer in commit.issuer:
-            if self._gateways is not None:
-                self._gateways.record_issuer(issuer or "")
-        for gateway, ports in commit.hop_services:
-            if self._gateways is not None:
-                self._gateways.lead_to_hop(gateway, ports)
-        if self._gateways is not None and commit.subset_groups:
-            self._gateways.reserve_addresses(commit.subset_groups)
+        if self._gateways is not None:
+            self._gateways.committed(commit)
         if commit.federation:
             self._changed.set()
 
@@ -234,7 +218,7 @@ class Publishing:
                 self._changed.set()
             self._record_problems()
 
-    def _gateway_controller(self, objects: KubeClient) -> GatewayController:
+    def _gateway_controller(self) -> GatewayController:
         config = self._config
         installation = Installation(
             image=config.gateway_image,
@@ -250,14 +234,13 @@ class Publishing:
             any_parameter=config.gateway_parameters == "any",
             size=config.gateway_size,
         )
-        roots = self._other_roots.current
         return GatewayController(
-            objects,
+            self.objects,
             self.writer,
             self.lease,
             installation,
             self.peer_changed,
-            other_roots=roots,
+            other_roots=self._other_roots.current,
             priority_class="" if config.gateway_priority_class == "none" else config.gateway_priority_class,
             now=self._clock.time,
         )

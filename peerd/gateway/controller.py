@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 import structlog
 
+from peerd.derive.commit import Commit
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.gateway.defaults import private_by_default, with_priority
 from peerd.gateway.issuers import with_issuer
@@ -26,7 +27,7 @@ from peerd.gateway.manifests import (
 )
 from peerd.gateway.parameters import read
 from peerd.gateway.subset_addresses import AddressReservations
-from peerd.identity.trusted_domains import Entry
+from peerd.identity.trusted_domains import TrustedDomains
 from peerd.kube.base import FORBIDDEN, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
@@ -37,10 +38,11 @@ from peerd.kube.writer import Writer
 from peerd.limits import SUBSET_ADDRESSES
 from peerd.model.address import parse_number
 from peerd.model.balancers import is_private_by_default
+from peerd.model.changes import ObjectChange
 from peerd.model.key import BareMetadata
 from peerd.model.keys import HAS_QUOTA, ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
-from peerd.model.kube.meta import ObjectKey
+from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.subset_addresses import RemoteGroup, decode_reservations, subset_service
 from peerd.status.gateway_conditions import GatewayFacts, service_addresses
 
@@ -84,10 +86,10 @@ class GatewayController:
         self._now = now
         self._priority_class = priority_class
         self._issuer = ""
-        self._hop_ports: dict[str, tuple[int, ...]] = {}
+        self._hop_ports: dict[str, tuple[int, ...]] = {}  # of the Service before each Gateway's local hop
         self._groups: dict[RemoteGroup, str] = {}  # that need an address, with the key of its Gateway
         self._reservations: dict[ObjectKey, AddressReservations] = {}
-        self._listed: tuple[Entry, ...] = ()
+        self._domains = TrustedDomains(installation.system_namespace)
         self._gateways: dict[ObjectKey, Gateway] = {}
         self._wanted: dict[ObjectKey, frozenset[Ref]] = {}
         self._facts: dict[ObjectKey, GatewayFacts] = {}
@@ -96,9 +98,18 @@ class GatewayController:
         self._settled = False
         self._wake = asyncio.Event()
 
-    def object(self, key: ObjectKey, gateway: Gateway | None) -> None:
-        """Receive a Gateway from the source; None means that it was deleted."""
-        if gateway is not None and is_own(gateway) and not gateway.metadata.deletion_timestamp:
+    def apply(self, changes: Sequence[ObjectChange]) -> None:
+        """Follow the Gateways, and the listed trust domains, whose callers the gateways admit."""
+        listed = self._domains.entries
+        self._domains.apply(changes)
+        if self._domains.entries != listed:
+            self._wake.set()
+        for change in changes:
+            if change.kind == "Gateway":
+                self._note_gateway(change.key, change.object)
+
+    def _note_gateway(self, key: ObjectKey, gateway: KubeObject | None) -> None:
+        if isinstance(gateway, Gateway) and is_own(gateway) and not gateway.metadata.deletion_timestamp:
             self._gateways[key] = gateway
             self._gone.discard(key)
         elif self._gateways.pop(key, None) is not None:
@@ -107,39 +118,29 @@ class GatewayController:
             return
         self._wake.set()
 
-    def join(self, trust_domain: str) -> None:
-        if trust_domain != self._installation.trust_domain:
-            self._installation = msgspec.structs.replace(self._installation, trust_domain=trust_domain)
+    def committed(self, commit: Commit) -> None:
+        """Follow our trust domain, the key of our CA, and the inner Services that the gateways need."""
+        if (
+            commit.info is not None
+            and (domain := commit.info.trust_domain) != self._installation.trust_domain
+        ):
+            self._installation = msgspec.structs.replace(self._installation, trust_domain=domain)
+            self._wake.set()
+        for _, issuer in commit.issuer:
+            self._issuer = issuer or ""
+        for gateway, ports in commit.hop_services:
+            self._hop_ports.pop(gateway, None)
+            if ports:
+                self._hop_ports[gateway] = ports
+        for group, owner in commit.subset_groups:
+            self._groups.pop(group, None)
+            if owner:
+                self._groups[group] = owner
+        if commit.issuer or commit.hop_services or commit.subset_groups:
             self._wake.set()
 
     def set_ca(self, address: str) -> None:
         self._installation = msgspec.structs.replace(self._installation, ca=address)
-        self._wake.set()
-
-    def admit(self, listed: tuple[Entry, ...]) -> None:
-        """Receive the listed trust domains, whose callers the gateways admit."""
-        if listed != self._listed:
-            self._listed = listed
-            self._wake.set()
-
-    def record_issuer(self, issuer: str) -> None:
-        """Receive the key of our CA."""
-        self._issuer = issuer
-        self._wake.set()
-
-    def lead_to_hop(self, gateway: str, ports: tuple[int, ...] | None) -> None:
-        """Receive the ports of the Service in front of a Gateway's local hop; None if it needs none."""
-        self._hop_ports.pop(gateway, None)
-        if ports:
-            self._hop_ports[gateway] = ports
-        self._wake.set()
-
-    def reserve_addresses(self, changes: Sequence[tuple[RemoteGroup, str | None]]) -> None:
-        """Receive the groups that need an address for subsets, each with its Gateway; None if no longer."""
-        for group, gateway in changes:
-            self._groups.pop(group, None)
-            if gateway:
-                self._groups[group] = gateway
         self._wake.set()
 
     def settle(self) -> None:
@@ -273,7 +274,7 @@ class GatewayController:
                 self._installation,
                 self._other_roots(),
                 left=_replicas_left(key.name, objects),
-                listed=self._listed,
+                listed=self._domains.entries,
                 issuers=issuers,
             )
             if is_private_by_default(service if ours else None, _deployment(key.name, objects)):

@@ -47,10 +47,8 @@ async def istiod(tmp_path, monkeypatch):
     monkeypatch.setattr(port_override, "XDS_PORT", port)
     monkeypatch.setattr(port_override, "_PAUSE_SECONDS", 0.001)
     files = {"istiod_token_file": tmp_path / "token", "istiod_root_file": ca / "root-cert.pem"}
-    config = SimpleNamespace(system_namespace=SYSTEM, **files)
-    check = port_override.PortOverrideCheck(
-        config, lambda changes: told.put_nowait(changes[0].override), "Kubernetes"
-    )
+    config = SimpleNamespace(system_namespace=SYSTEM, id_at_ca="Kubernetes", **files)
+    check = port_override.PortOverrideCheck(config, lambda changes: told.put_nowait(changes[0].override))
 
     async def after(*changes):
         check.apply(changes)

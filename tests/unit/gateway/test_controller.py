@@ -2,10 +2,12 @@
 
 import asyncio
 from random import Random
+from types import SimpleNamespace
 
 import msgspec
 import pytest
 
+from peerd.derive.commit import Commit
 from peerd.gateway.controller import GatewayController
 from peerd.gateway.subset_addresses import REST_SECONDS
 from peerd.kube.base import Response
@@ -13,6 +15,7 @@ from peerd.kube.client import KubeClient
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.writer import Writer
 from peerd.model import balancers
+from peerd.model.changes import ObjectChange
 from peerd.model.keys import HAS_QUOTA, ISSUERS, REPLICAS_LEFT, SUBSET_RESERVATIONS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
@@ -71,7 +74,7 @@ class Rig:
         if account:
             tree["metadata"]["annotations"] = {"gateway.istio.io/service-account": account}
         obj = msgspec.convert(tree, Gateway) if there else None
-        self.controller.object(ObjectKey(namespace, name), obj)
+        self.controller.apply([ObjectChange("Gateway", ObjectKey(namespace, name), obj)])
 
     def parameters(self, namespace, data):
         """Write the ConfigMap `edge`, or delete it if *data* is None."""
@@ -204,7 +207,8 @@ async def test_gateways_have_peerds_priority_where_gke_admits_it(namespace, ours
     rig.parameters(namespace, {"deployment": f"spec: {{template: {{spec: {named}}}}}"})
     tree = a_gateway("eastwest", parameters="edge")
     tree["metadata"] |= {"namespace": namespace, "annotations": {HAS_QUOTA: "true"} if has_quota else {}}
-    rig.controller.object(ObjectKey(namespace, "eastwest"), msgspec.convert(tree, Gateway))
+    gateway = msgspec.convert(tree, Gateway)
+    rig.controller.apply([ObjectChange("Gateway", gateway.key, gateway)])
     async with rig.running():
         await asyncio.sleep(20)
     pod = rig.server.objects("Deployment")[namespace, "eastwest"]["spec"]["template"]["spec"]
@@ -230,7 +234,7 @@ async def test_gateways_follow_the_trust_domain_of_the_mesh():
     rig.gateway("edge")
     async with rig.running():
         for domain in ("acme.example", "other.example"):
-            rig.controller.join(domain)
+            rig.controller.committed(Commit(1, info=SimpleNamespace(trust_domain=domain)))
             await asyncio.sleep(20)
             spec = rig.server.objects("Deployment")["edge", "eastwest"]["spec"]["template"]["spec"]
             given = {text for each in spec["containers"] for text in each.get("args", ())}
@@ -437,7 +441,7 @@ async def test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_r
     ):
         rig.again(now=lambda hours=hours: 3600 * hours)
         rig.gateway("edge")
-        rig.controller.record_issuer(issuer)
+        rig.controller.committed(Commit(1, issuer=(("", issuer),)))
         async with rig.running():
             await asyncio.sleep(20)
         text = rig.server.objects("Service")["edge", "eastwest"]["metadata"]["annotations"][ISSUERS.name]
@@ -450,7 +454,7 @@ async def test_the_service_of_the_hop_follows_its_ports_and_goes_with_them():
     rig.gateway("edge")
     async with rig.running():
         for ports in ((15008, 20001), (15008,), None):
-            rig.controller.lead_to_hop("edge/eastwest", ports)
+            rig.controller.committed(Commit(1, hop_services=(("edge/eastwest", ports),)))
             await asyncio.sleep(20)
             service = rig.server.objects("Service").get(("edge", "eastwest-hop"))
             assert ports == (service and tuple(port["port"] for port in service["spec"]["ports"]))
@@ -463,9 +467,8 @@ async def test_addresses_for_subsets_outlast_a_restart_replace_no_pod_and_go_aft
     async def reserved(*selectors, later=0):
         rig.again(now=lambda: 1000 + later + loop.time())
         rig.gateway("istio-system")
-        rig.controller.reserve_addresses(
-            [(RemoteGroup("a/b", "west", to), "istio-system/eastwest") for to in selectors]
-        )
+        groups = tuple((RemoteGroup("a/b", "west", to), "istio-system/eastwest") for to in selectors)
+        rig.controller.committed(Commit(1, subset_groups=groups))
         async with rig.running():
             await asyncio.sleep(20)
         services = (
