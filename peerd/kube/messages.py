@@ -1,6 +1,6 @@
 """Decode an API server's lists and watch events. Only the fields needed to follow objects are decoded."""
 
-from typing import Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import msgspec
 
@@ -79,10 +79,6 @@ class _Line(Record, frozen=True):
     object: _Object
 
 
-class _WithObject(Record, Generic[_T], frozen=True):
-    object: _T
-
-
 class _ListMetadata(Record, frozen=True, rename="camel"):
     resource_version: str = ""
     next: str = msgspec.field(name="continue", default="")
@@ -95,6 +91,7 @@ class _List(Record, frozen=True):
 
 _line = msgspec.json.Decoder(_Line)
 _list = msgspec.json.Decoder(_List)
+_objects: dict[type, msgspec.json.Decoder[Any]] = {}  # the decoders of events, by the type of their object
 
 _NO_OBJECT = ObjectKey("", "")
 
@@ -119,7 +116,11 @@ def read_event(line: bytes) -> Event:
 
 def object_in(line: bytes, type_: type[_T]) -> _T:
     """Decode the object of an event; raises msgspec.ValidationError."""
-    return msgspec.json.decode(line, type=_WithObject[type_]).object  # type: ignore[valid-type]
+    if type_ not in _objects:
+        event = msgspec.defstruct("Event", [("object", type_)], frozen=True, gc=False)
+        _objects[type_] = msgspec.json.Decoder(event)
+    found: _T = _objects[type_].decode(line).object
+    return found
 
 
 def read_page(body: bytes) -> Page:

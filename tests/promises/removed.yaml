@@ -26,3 +26,6 @@ Calls no longer pass these policies and routes, so other problems say what is cl
 
 A peer with node ports now stands by for Envoys, and the condition Routed says so:
   problems: [EnvoysDialOtherPort]
+
+An answer of the API server that is not JSON is reported as WatchFails, before any object is read:
+  problems: [NotJson]

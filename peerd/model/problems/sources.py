@@ -14,7 +14,6 @@ class SourceProblem(Area):
         means="peerd is not ready, because input that it cannot read may hold a policy",
         remedy="correct that input, or start without it: --wait-for-policies=off",
     )
-    NotJson = Error[Exception]("is not JSON: {error}", "send valid JSON", subject="the object")
     WrongType = Error[str, str](
         "{how_the_type_differs}",
         "{fix}",

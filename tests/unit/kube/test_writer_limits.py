@@ -151,7 +151,7 @@ async def test_only_objects_that_were_written_lately_are_remembered(rig):
         await rig.work(0.3)
         rig.writer.ensure(ref, None)
         await rig.work(0.3)
-    assert len(rig.writer._object_limits) <= 60
+    assert len(rig.writer._object_limits._buckets) <= 60
     assert rig.api.objects == {}
 
 
