@@ -8,7 +8,6 @@ from peerd.cli.terminal import say_json
 from peerd.model.documents import write_yaml
 from peerd.operate.card import write_card
 from peerd.operate.describe import describe
-from peerd.operate.errors import errors_of
 from peerd.operate.overview import read_overview
 
 
@@ -23,7 +22,7 @@ async def card(session: Session, *, contexts: tuple[str, ...], output: str) -> N
     `peerd join --peer FILE`, or to `peerd multicluster link --peer FILE`.
     """
     for cluster in await session.open(contexts):
-        with session.attempt(), errors_of(cluster.context):
+        with session.attempt(cluster.context):
             tree = write_card(await describe(cluster, await read_overview(cluster)))
             if output == "json":
                 say_json(tree)

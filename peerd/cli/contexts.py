@@ -13,12 +13,10 @@ import click
 
 from peerd.cli.parameters import CommaList, Text
 from peerd.cli.terminal import fail, say
-from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
 from peerd.operate.clusters import Cluster, open_clusters
-from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NOT_ASKED, NotDoneError, with_context
+from peerd.operate.errors import CLUSTER_ERRORS, NOT_ASKED, NotDoneError, errors_of, with_context
 
 _YOUNG_OBJECTS = 200_000  # a command keeps most of what it reads, so collections would free little
 
@@ -109,16 +107,14 @@ class Session(AsyncExitStack):
         return await self.enter_async_context(opening)
 
     @contextmanager
-    def attempt(self) -> Iterator[None]:
-        """Catch an error from a cluster, print it, and note its exit code. The command goes on."""
+    def attempt(self, context: str = "") -> Iterator[None]:
+        """Catch an error in *context*, print it, and note its exit code. The command goes on."""
         try:
-            yield
-        except NotDoneError as error:
+            with errors_of(context):
+                yield
+        except CLUSTER_ERRORS as error:
             say(f"peerd: error: {with_context(error)}", error=True)
-            self.codes.append(error.exit_code)
-        except (ApiError, ApiUnreachableError, PageError) as error:
-            say(f"peerd: error: {with_context(error)}", error=True)
-            self.codes.append(NOT_ASKED)
+            self.codes.append(error.exit_code if isinstance(error, NotDoneError) else NOT_ASKED)
 
 
 def with_session(command: Callable[..., Awaitable[None]]) -> Callable[..., None]:

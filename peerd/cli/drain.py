@@ -7,9 +7,8 @@ from peerd.cli.parameters import Duration, Percent
 from peerd.cli.terminal import fail, say
 from peerd.operate.cluster_loss import read_loss
 from peerd.operate.clusters import has_context
-from peerd.operate.control_plane import PageError
 from peerd.operate.drain import find_side, gateways_of, plan_weight, report_connections
-from peerd.operate.errors import NotDoneError, errors_of
+from peerd.operate.errors import CommandError
 from peerd.operate.links import read_sides
 from peerd.operate.plan.executor import carry_out_and_tell
 
@@ -69,7 +68,7 @@ async def drain(
     for viewer in ([side] if source else sides) if weight or dry_run else ():
         try:
             lines = await read_loss(viewer, drained)
-        except (PageError, NotDoneError) as error:
+        except CommandError as error:
             if dry_run:
                 raise
             lines = [f'The names that only "{drained}" serves cannot be listed: {error}']
@@ -79,7 +78,7 @@ async def drain(
         say("Nothing was changed.")
         return
     for gateway in gateways:
-        with session.attempt(), errors_of(side.cluster.context):
+        with session.attempt(side.cluster.context):
             await carry_out_and_tell([plan_weight(side, gateway, weight, seconds)], say)
     if weight == 100 and not source and not session.codes:
         await report_connections(side, gateways, seconds, say)

@@ -15,7 +15,6 @@ from peerd.operate import expose as work
 from peerd.operate import manifests
 from peerd.operate.apply import gateway_writes
 from peerd.operate.clusters import Cluster
-from peerd.operate.errors import errors_of
 from peerd.operate.plan.files import for_kubectl
 
 
@@ -65,7 +64,7 @@ async def expose(
     if directory and not generate:
         fail("--dir: can be used only with --generate")
     for cluster in await session.open(contexts):
-        with session.attempt(), errors_of(cluster.context):
+        with session.attempt(cluster.context):
             if generate:
                 overview, trees = await work.plan(cluster, namespace, service_type or "", public=public)
                 show_file(for_kubectl(overview.cluster, gateway_writes(cluster, trees)), directory)

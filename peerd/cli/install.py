@@ -100,7 +100,7 @@ def install(
         fail(last)
     planned = releases(wanted)
     try:
-        doubts = [fit.check_image_of(planned)]
+        doubts = [fit.check_image(fit.image_in({each.name: each.values for each in planned}))]
     except NotDoneError as error:
         _stop(
             [f"{description.name}: peerd.image: {error}"],

@@ -18,7 +18,7 @@ from peerd.model.key_values import sha256
 from peerd.model.keys import IMPORTERS
 from peerd.operate.card import Card, read_card
 from peerd.operate.card_links import are_alike
-from peerd.operate.errors import NotDoneError, errors_of
+from peerd.operate.errors import NotDoneError
 from peerd.operate.files import files
 from peerd.operate.link import PlannedLink, Wanted, plan_links, plan_pin, right_to_call, steps, wait
 from peerd.operate.link_moves import finish_move
@@ -150,7 +150,7 @@ async def link(
         return
     written = []
     for planned in links:
-        with session.attempt(), errors_of(planned.side.cluster.context):
+        with session.attempt(planned.side.cluster.context):
             first = await _plan_right(planned, wanted, one_way=one_way)
             await carry_out_and_tell(first + await steps(planned), say)
             if planned.card not in wanted.cards or planned.card.cluster in replace:
@@ -159,7 +159,7 @@ async def link(
 
     async def finish(planned: PlannedLink) -> None:
         written.remove(planned)  # a failed move has waited already, and has said why
-        with session.attempt(), errors_of(planned.side.cluster.context):
+        with session.attempt(planned.side.cluster.context):
             await finish_move(planned, say, patience)
             written.append(planned)
 

@@ -13,7 +13,6 @@ from peerd.cli.terminal import fail, say, say_table
 from peerd.model import forms
 from peerd.model.documents import write_yaml
 from peerd.operate.clusters import Cluster
-from peerd.operate.errors import errors_of
 from peerd.operate.machines import work
 from peerd.operate.machines.objects import Machine, Port
 
@@ -176,7 +175,7 @@ async def remove(session: Session, *, machine: str, contexts: tuple[str, ...], y
 async def list_machines(session: Session, *, contexts: tuple[str, ...]) -> None:
     """List machines, and whether they are connected."""
     for cluster in await session.open(contexts):
-        with session.attempt(), errors_of(cluster.context):
+        with session.attempt(cluster.context):
             say_table(await work.table(cluster))
 
 

@@ -8,7 +8,7 @@ from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.parameters import choice
 from peerd.cli.terminal import say, say_json, say_table
 from peerd.operate import proxy_status as read
-from peerd.operate.errors import FINDINGS, errors_of
+from peerd.operate.errors import FINDINGS
 from peerd.operate.pages import MESH, TRAFFIC, Flows, MeshRow
 
 _EXAMPLES = """\b
@@ -66,14 +66,12 @@ async def proxy_status(
     """
     clusters = await session.open(contexts)
     clients: list[read.Client] = []
-    members: list[dict[str, Any]] = []
-    traffic: dict[str, Any] = {"flows": None, "clusters": []}
+    view: dict[str, Any] = {"mesh": [], "traffic": {"flows": None, "clusters": []}}
     for cluster in clusters:
-        with session.attempt(), errors_of(cluster.context):
+        with session.attempt(cluster.context):
             clients += await read.read_clients(cluster)
     with session.attempt():
-        members = await read.read_mesh(clusters[0]) if mesh else []
-        traffic = await read.read_traffic(clusters[0]) if mesh else traffic
+        view = await read.read_mesh(clusters[0]) if mesh else view
     if name:
         clients = await read.named(name, clients, clusters)
         if not clients and not session.codes:
@@ -86,10 +84,7 @@ async def proxy_status(
     if stale:
         clients = [client for client in clients if client.failed or client.late]
     if output == "json":
-        for document in (
-            *read.documents(clients),
-            *([{"mesh": members, "traffic": traffic}] if mesh else []),
-        ):
+        for document in (*read.documents(clients), *([view] if mesh else [])):
             say_json(document)
         return
     if name:
@@ -100,8 +95,8 @@ async def proxy_status(
         say_table(read.rows(clients, verbose=verbosity > 0))
     elif not session.codes:
         say(f"All {total} clients are up to date." if total else "There are no clients.")
-    with session.attempt(), errors_of(clusters[0].context):
-        _say_mesh(MESH.decode(members), TRAFFIC.decode(traffic))
+    with session.attempt(clusters[0].context):
+        _say_mesh(MESH.decode(view["mesh"]), TRAFFIC.decode(view["traffic"]))
 
 
 def _say_mesh(members: list[MeshRow], traffic: Flows) -> None:

@@ -12,7 +12,7 @@ from peerd.cli.questions import confirm
 from peerd.cli.terminal import fail, say
 from peerd.model.printable import some
 from peerd.operate import linked_from
-from peerd.operate.errors import FINDINGS, errors_of
+from peerd.operate.errors import FINDINGS
 from peerd.operate.links import Link, Side, read_sides
 from peerd.operate.plan.files import for_kubectl
 from peerd.operate.unlink import (
@@ -77,13 +77,13 @@ async def unlink(
     links = links_between(sides, pairs, session.attempt)
     deleted, callers = {side.name: {link.key for link in group} for side, group in links}, []
     for side in sides:
-        with session.attempt(), errors_of(side.cluster.context):
+        with session.attempt(side.cluster.context):
             callers.append(await callers_of(side, sides, pairs, deleted))
     if generate:
         await _print(links, callers, directory)
         return
     for side, group in links:
-        with session.attempt(), errors_of(side.cluster.context):
+        with session.attempt(side.cluster.context):
             for line in sentences(side, group, await read_effect(side, group)):
                 say(line)
     # The one-way link of a cluster that is not named exists only as an entry in `linked-from`.

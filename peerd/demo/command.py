@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 
 from peerd.cli.parameters import Seconds
-from peerd.cli.terminal import fail
+from peerd.cli.terminal import fail, writing
 from peerd.demo import wait
 from peerd.demo.application import write_manifests
 from peerd.demo.show import DemoError, Show
@@ -51,8 +51,9 @@ def demo(*, keep: bool, manifests: Path | None, serve_command: str, patience: fl
     if manifests is not None:
         if manifests.exists():
             raise click.UsageError(f"--manifests {manifests}: is already there; name a new directory")
-        for cluster in ("east", "west"):
-            write_manifests(cluster, manifests / cluster, _PORTS_BY_HAND)
+        with writing("--manifests", manifests):
+            for cluster in ("east", "west"):
+                write_manifests(cluster, manifests / cluster, _PORTS_BY_HAND)
         click.echo(f"{manifests}: east and west")
         return
     try:

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 
 from peerd.model.routing import CallShare, Effect, Reason
-from peerd.operate.control_plane import running_replicas
 from peerd.operate.errors import refusals_of
 from peerd.operate.links import Side
 from peerd.operate.pages import NameRow, read_names
@@ -22,7 +21,7 @@ _UNUSABLE = _FAULTS | {
 async def read_loss(side: Side, cluster: str) -> list[str]:
     """Ask the peerd of *side*. Raises PageError and NotDoneError."""
     with refusals_of(f'cluster "{side.name}"'):
-        names = await read_names(side.cluster, (await running_replicas(side.cluster))[0])
+        names = await read_names(side.cluster)
     return list(describe_loss(names, side.name, cluster))
 
 

@@ -1,6 +1,5 @@
 """The peerd Pods of a cluster, and their debug pages."""
 
-import re
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from typing import Any
@@ -14,7 +13,7 @@ from peerd.operate.clusters import Cluster, peerd_command
 from peerd.operate.errors import CommandError, NotDoneError, errors_of
 from peerd.operate.namespaces import OPTION, peerd_namespaces
 from peerd.operate.port_forward import PortForward, RequestError
-from peerd.operate.trees import Tree, is_ready, label
+from peerd.operate.trees import Tree, argument, is_ready, key_of
 
 PEERDS = "app.kubernetes.io/name=peerd"
 _HTTP_PORT_NAME = "http-monitoring"
@@ -38,7 +37,6 @@ class Replica(Record, frozen=True):
 
     namespace: str
     name: str
-    revision: str
     ready: bool
     port: int
     tree: Tree
@@ -75,17 +73,9 @@ def _has_crashed(replica: Replica) -> bool:
     return bool(states) and not any("running" in state for state in states)
 
 
-def mode_of(workload: Tree) -> str:
-    """Return the mode in the arguments of a Pod or Deployment of peerd, or "" if they name none."""
-    spec = workload.get("spec") or {}
-    pod = spec["template"]["spec"] if "template" in spec else spec
-    words = " ".join(word for each in pod.get("containers", ())[:1] for word in each.get("args") or ())
-    return found[1] if (found := re.search(r"--mode[= ](\w+)", words)) else ""
-
-
 def emergency_stop(workloads: Iterable[Tree]) -> str:
     """Return the advice for a peerd that is down. If its *workloads* show no mode, give that for both."""
-    modes = set(map(mode_of, workloads))
+    modes = {argument(tree, "--mode") for tree in workloads}
     if modes == {RunMode.ADDON}:
         return _STOP_IN_ADDON
     if modes == {RunMode.STANDALONE}:
@@ -111,7 +101,6 @@ def _replica(tree: Tree) -> Replica:
     return Replica(
         namespace=metadata["namespace"],
         name=metadata["name"],
-        revision=label(tree, "istio.io/rev"),
         ready=is_ready(tree),
         port=next(
             (port["containerPort"] for port in ports if port.get("name") == _HTTP_PORT_NAME), _HTTP_PORT
@@ -124,16 +113,22 @@ async def read_page(
     cluster: Cluster, replica: Replica, page: str, forward: PortForward | None = None, /, **query: str
 ) -> Any:
     """Return the JSON of `/debug/<page>` through a port-forward; raises PageError."""
-    body = await read_from_pod(
-        cluster, replica.namespace, replica.name, replica.port, f"/debug/{page}", forward, **query
-    )
+    body = await read_from_pod(cluster, replica.tree, replica.port, f"/debug/{page}", query, opened=forward)
+    return _decoded(cluster, replica.tree, page, body, Any)
+
+
+async def read_istiod_page(cluster: Cluster, istiod: Tree, page: str, form: Any) -> Any:
+    """Return `/debug/<page>` of a Pod of istiod as the type *form*; raises PageError."""
+    body = await read_from_pod(cluster, istiod, _HTTP_PORT, f"/debug/{page}", {})
+    return _decoded(cluster, istiod, page, body, form)
+
+
+def _decoded(cluster: Cluster, pod: Tree, page: str, body: bytes, form: Any) -> Any:
     with errors_of(cluster.context):
         try:
-            return msgspec.json.decode(body)
+            return msgspec.json.decode(body, type=form)
         except msgspec.DecodeError as error:
-            raise PageError(
-                f"Pod/{replica.namespace}/{replica.name} /debug/{page}: is not JSON: {error}"
-            ) from error
+            raise PageError(f"Pod/{key_of(pod)} /debug/{page}: is not the expected JSON: {error}") from error
 
 
 class RemoteCluster(Record, frozen=True, rename="camel"):
@@ -146,45 +141,27 @@ class RemoteCluster(Record, frozen=True, rename="camel"):
 
 async def read_remote_clusters(cluster: Cluster, istiod: Tree) -> list[RemoteCluster]:
     """Return the clusters that a Pod of istiod reads; raises PageError."""
-    namespace, name = istiod["metadata"]["namespace"], istiod["metadata"]["name"]
-    body = await read_from_pod(cluster, namespace, name, _HTTP_PORT, "/debug/clusterz")
-    with errors_of(cluster.context):
-        try:
-            return msgspec.json.decode(body, type=list[RemoteCluster] | None) or []
-        except msgspec.DecodeError as error:
-            raise PageError(f"Pod/{namespace}/{name} /debug/clusterz: {error}") from error
+    return await read_istiod_page(cluster, istiod, "clusterz", list[RemoteCluster] | None) or []
 
 
-async def read_from_pod(  # noqa: PLR0917 (the keywords are the query)
-    cluster: Cluster,
-    namespace: str,
-    pod: str,
-    port: int,
-    path: str,
-    opened: PortForward | None = None,
-    /,
-    **query: str,
+async def read_from_pod(
+    cluster: Cluster, pod: Tree, port: int, path: str, query: Tree, *, opened: PortForward | None = None
 ) -> bytes:
     """Return the answer to an HTTP GET through the *opened* port-forward, or a new one; raises PageError."""
-    async with (
-        nullcontext(opened) if opened else PortForward(cluster.credentials, namespace, pod, port) as forward
-    ):
+    place = pod["metadata"]["namespace"], pod["metadata"]["name"], port
+    async with nullcontext(opened) if opened else PortForward(cluster.credentials, *place) as forward:
         try:
             return await forward.request("GET", path, params=query, headers={"Connection": "keep-alive"})
         except RequestError as error:
             with errors_of(cluster.context):
-                raise PageError(f"Pod/{namespace}/{pod} {path}: {error}") from error
+                raise PageError(f"Pod/{key_of(pod)} {path}: {error}") from error
 
 
-async def read_name_rows(
-    cluster: Cluster, replica: Replica, gateways: Iterable[str] = ()
-) -> list[dict[str, Any]]:
-    """Read all pages of `/debug/names`, or only the names through *gateways*; raises PageError."""
-    names: list[dict[str, Any]] = []
-    after = ""
-    while True:
-        page = await read_page(cluster, replica, "names", after=after, gateway=",".join(gateways))
-        names += page["names"]
-        after = page["next"]
-        if not after:
-            return names
+async def read_paged(cluster: Cluster, replica: Replica, page: str, **query: str) -> Tree:
+    """Return `/debug/names` or `/debug/services`, with the rows of all its parts; raises PageError."""
+    part = await read_page(cluster, replica, page, after="", **query)
+    rows = part[page]
+    while part["next"]:
+        part = await read_page(cluster, replica, page, after=part["next"], **query)
+        rows += part[page]
+    return {**part, page: rows}

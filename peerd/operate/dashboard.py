@@ -46,8 +46,6 @@ async def _check(forward: PortForward, replica: Replica) -> None:
     try:
         await forward.request("GET", "/")
     except RequestError as error:
-        if error.status == 404:
-            raise NotDoneError(f"{where}: this version of peerd has no status page; upgrade it") from error
         raise NotDoneError(f"{where}: the page cannot be reached: {error}") from error
 
 

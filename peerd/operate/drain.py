@@ -11,7 +11,7 @@ from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, GATEWAY_NAME
 from peerd.model.kube.gateway import east_west_classes
 from peerd.operate.apply import owner_of_annotation
 from peerd.operate.control_plane import PageError, read_from_pod
-from peerd.operate.errors import NotDoneError, refusals_of
+from peerd.operate.errors import CommandError, NotDoneError, refusals_of
 from peerd.operate.links import Side
 from peerd.operate.pages import NameRow
 from peerd.operate.plan.steps import Step, patch
@@ -110,7 +110,7 @@ async def report_connections(
         try:
             with refusals_of(f'cluster "{side.name}"'):
                 left = sum([await _connections(side, each) for each in gateways])
-        except (PageError, NotDoneError) as error:
+        except CommandError as error:
             say(f"Open connections cannot be counted: {error}")
             return
         if left != before:
@@ -127,12 +127,12 @@ async def _connections(side: Side, gateway: Tree) -> int:
     """Count a gateway's open connections. Raises PageError, and the errors of the API server."""
     namespace, name = gateway["metadata"]["namespace"], gateway["metadata"]["name"]
     pods = await side.cluster.client.list(POD, namespace=namespace, labels=f"{GATEWAY_NAME}={name}")
-    running = [pod["metadata"]["name"] for pod in pods if pod.get("status", {}).get("phase") == "Running"]
+    running = [pod for pod in pods if pod.get("status", {}).get("phase") == "Running"]
     if not running:
         raise PageError(f"Gateway {key_of(gateway)} has no running Pod")
     total = 0
     for pod in running:
-        page = await read_from_pod(side.cluster, namespace, pod, STATS_PORT, STATS_PATH, filter="_active")
+        page = await read_from_pod(side.cluster, pod, STATS_PORT, STATS_PATH, {"filter": "_active"})
         total += count_connections(page.decode(errors="replace"))
     return total
 

@@ -16,14 +16,18 @@ NOT_ASKED = 3
 PENDING = 4
 """Exit code, only with `--exit-code`: a plan has steps, and nothing stops it."""
 
-Attempt = Callable[[], AbstractContextManager[None]]
-"""Returns a context manager that catches and reports an error. The command continues with other clusters."""
+Attempt = Callable[[str], AbstractContextManager[None]]
+"""Takes a context, and catches and reports an error there. The command continues with other clusters."""
 
 
 class CommandError(Exception):
     """`context` is that of the cluster which the error is about, once `errors_of` has noted it."""
 
     context = ""
+
+
+CLUSTER_ERRORS = CommandError, ApiError, ApiUnreachableError
+"""All that a command can meet in one cluster."""
 
 
 class NotDoneError(CommandError):
@@ -59,7 +63,7 @@ def errors_of(context: str) -> Iterator[None]:
     """Note the *context* in each error that has none yet."""
     try:
         yield
-    except (CommandError, ApiError, ApiUnreachableError) as error:
+    except CLUSTER_ERRORS as error:
         error.context = error.context or context
         raise
 

@@ -11,7 +11,6 @@ from peerd.model import balancers, keys
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube import kinds
 from peerd.model.kube.gateway import EAST_WEST_CLASS
-from peerd.model.mode import RunMode
 from peerd.operate import gateway_needs, manifests
 from peerd.operate.apply import Applied, owner_of, plan_gateway
 from peerd.operate.clusters import Cluster
@@ -42,7 +41,7 @@ async def plan(
     system = overview.system_namespace
     if not overview.network:
         fix = f"run kubectl {cluster.option} label namespace {system} {keys.NETWORK}=NAME"
-        if overview.mode is RunMode.ADDON:  # a new label would let istiod's ztunnels skip waypoints (D87)
+        if overview.mode.has_istiod:  # a new label would let istiod's ztunnels skip waypoints (D87)
             fix = "set network=NAME in the values of the chart peerd"
         raise NotDoneError(f"{cluster}: Namespace {system} does not name the cluster's network; {fix}")
     if await cluster.client.get(GATEWAY_CLASS, "", EAST_WEST_CLASS) is None:

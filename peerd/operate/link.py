@@ -16,7 +16,6 @@ from peerd.operate import card_links, gateway_needs, linked_from, manifests
 from peerd.operate.apply import owner_of, plan_gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import running_replicas
 from peerd.operate.describe import describe
 from peerd.operate.errors import Attempt, NotDoneError, errors_of
 from peerd.operate.links import Link, Side, problem_of, read_sides
@@ -96,7 +95,7 @@ async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attem
             check(side, card)  # otherwise the other clusters would take the card for this one
     own: dict[str, Card] = {}
     for target in dict.fromkeys(target for _, target in wanted.pairs if target in sides):
-        with attempt(), errors_of(target):
+        with attempt(target):
             own[target] = await describe(sides[target].cluster, sides[target].overview, wanted.namespace)
     known = [of_overview(side.overview) for side in sides.values()]
     check_consent(wanted.consent, [*known, *map(of_card, wanted.cards)])
@@ -107,7 +106,7 @@ async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attem
     planned = []
     for source, card, far_side in requested:
         if source in sides:
-            with attempt(), errors_of(source):
+            with attempt(source):
                 planned.append(await plan(sides[source], card, wanted, far_side))
     return planned
 
@@ -180,7 +179,7 @@ async def _kept_pin(side: Side, card: Card, link: Link) -> str | None:
     if not link.pin and owner_of(link.tree):
         return ""
     # An operator may read this page, but perhaps not the ConfigMap with the pins.
-    rows = await PEERS.read(side.cluster, (await running_replicas(side.cluster))[0])
+    rows = await PEERS.read(side.cluster)
     cas = {
         ca for row in rows if row.gateway == link.key for ca in (*row.pinned_issuers, *row.admitted_issuers)
     }

@@ -13,7 +13,7 @@ from peerd.model.record import Record
 from peerd.model.routing import LOSSY
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import running_replicas
-from peerd.operate.errors import Attempt, errors_of
+from peerd.operate.errors import Attempt
 from peerd.operate.overview import Overview, read_overview
 from peerd.operate.pages import PEERS, PeerRow
 from peerd.operate.trees import Tree, annotation, conditions, key_of, label
@@ -136,7 +136,7 @@ class Side(Record, frozen=True):
 async def read_sides(clusters: Iterable[Cluster], attempt: Attempt) -> list[Side]:
     sides = []
     for cluster in clusters:
-        with attempt(), errors_of(cluster.context):
+        with attempt(cluster.context):
             sides.append(await read_side(cluster))
     return sides
 

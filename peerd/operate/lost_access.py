@@ -3,21 +3,18 @@
 from collections.abc import Sequence
 from contextlib import suppress
 
-from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.resources import DEPLOYMENT
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.key_values import split_list
 from peerd.model.keys import IMPORTERS, LINKED_FROM
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
 from peerd.operate import linked_from
-from peerd.operate.check.facts import container_argument, containers
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NotDoneError
+from peerd.operate.control_plane import PEERDS
+from peerd.operate.errors import CLUSTER_ERRORS
 from peerd.operate.links import Side, read_side
 from peerd.operate.one_way import connected_clusters
-from peerd.operate.trees import annotation
+from peerd.operate.trees import annotation, argument, arguments
 from peerd.peering.core.linking import allow_list
 
 
@@ -40,13 +37,12 @@ class LostAccess(Record, frozen=True):
 async def lost_access(clusters: Sequence[Cluster]) -> list[LostAccess]:
     """Look at the links in *clusters*, and at the control planes that are connected to them."""
     sides, found = [], []
-    unreadable = NotDoneError, PageError, ApiError, ApiUnreachableError  # the commands report these
     for cluster in clusters:
-        with suppress(*unreadable):
+        with suppress(*CLUSTER_ERRORS):  # the commands report these
             sides.append(await read_side(cluster))
     for side in sides:
         if side.overview.linked_from is None:
-            with suppress(*unreadable):
+            with suppress(*CLUSTER_ERRORS):
                 found += await _callers_of(side, sides)
     return found
 
@@ -70,11 +66,9 @@ async def _callers_of(side: Side, sides: Sequence[Side]) -> list[LostAccess]:
 
 async def _linked_automatically(side: Side) -> set[str]:
     """Return the cluster ids in `linking-allow`, if the cluster links automatically."""
-    namespace, labels = side.overview.system_namespace, "app.kubernetes.io/name=peerd"
     return {
         entry.cluster
-        for tree in await side.cluster.client.list(DEPLOYMENT, namespace, labels=labels)
-        for peerd in containers(tree)
-        if container_argument(peerd, "--linking") == "automatic"
-        for entry in allow_list(split_list(container_argument(peerd, "--linking-allow") or "*"), "")
+        for peerd in await side.cluster.client.list(DEPLOYMENT, side.overview.system_namespace, labels=PEERDS)
+        if argument(peerd, "--linking") == "automatic"
+        for entry in allow_list(arguments(peerd, "--linking-allow") or ["*"], "")
     }

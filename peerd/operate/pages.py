@@ -18,7 +18,7 @@ from peerd.model.mode import refusal_of_removed
 from peerd.model.record import Record
 from peerd.model.routing import PathQuality, Reason
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, Replica, read_name_rows, read_page
+from peerd.operate.control_plane import PageError, Replica, read_page, read_paged, running_replicas
 from peerd.operate.errors import errors_of
 from peerd.operate.oldest_release import refusal_of_older
 
@@ -51,8 +51,9 @@ class Page(Generic[T]):
                 " upgrade the older of the two"
             ) from error
 
-    async def read(self, cluster: Cluster, replica: Replica) -> T:
-        """Ask *replica* for the page; raises PageError."""
+    async def read(self, cluster: Cluster, replica: Replica | None = None) -> T:
+        """Ask *replica*, or else the first one that runs. Raises PageError, or NotDoneError if none runs."""
+        replica = replica or (await running_replicas(cluster))[0]
         with errors_of(cluster.context):
             return self.decode(await read_page(cluster, replica, self.name))
 
@@ -124,7 +125,6 @@ class NameRow(Part, frozen=True):
     namespace: str
     host: str
     clusters: tuple[ClusterRow, ...]
-    effect: str = ""
     trouble: CallStatus | None = None
     subsets: dict[str, tuple[str, ...]] = {}
 
@@ -252,7 +252,8 @@ MIRRORS = Page("mirrors", MirrorsView)
 DIAGNOSTICS = Page("diagnostics", list[Diagnostic])
 
 
-async def read_names(cluster: Cluster, replica: Replica, gateways: Iterable[str] = ()) -> list[NameRow]:
-    """Return all names, or at least those that come through *gateways*; raises PageError."""
+async def read_names(cluster: Cluster, gateways: Iterable[str] = ()) -> list[NameRow]:
+    """Return all names, or those that come through *gateways*. Raises the same errors as `Page.read`."""
+    replica = (await running_replicas(cluster))[0]
     with errors_of(cluster.context):
-        return NAMES.decode({"names": await read_name_rows(cluster, replica, gateways)}).names
+        return NAMES.decode(await read_paged(cluster, replica, "names", gateway=",".join(gateways))).names

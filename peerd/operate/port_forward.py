@@ -26,11 +26,7 @@ _CONNECTIONS = 8  # to one Pod; each is a connection through the API server
 
 
 class RequestError(Exception):
-    """An HTTP request to a Pod failed. `status` is 0 if there was no answer."""
-
-    def __init__(self, reason: str, status: int = 0) -> None:
-        super().__init__(reason)
-        self.status = status
+    """An HTTP request to a Pod failed."""
 
 
 async def is_listening(credentials: Credentials, namespace: str, pod: str, port: int) -> bool | None:
@@ -107,7 +103,7 @@ class PortForward:
         except (aiohttp.ClientError, OSError) as error:
             raise RequestError(self.error or str(error) or type(error).__name__) from error
         if (status := response.status) != 200:
-            raise RequestError(f"{status} {body[:500].decode(errors='replace').strip()}", status)
+            raise RequestError(f"{status} {body[:500].decode(errors='replace').strip()}")
         return bytes(body)
 
     async def _connect(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -32,31 +32,27 @@ _NODES_AT_ONCE = 8
 
 
 class TypeState(Record, frozen=True):
-    """The state of one resource type in a client.
+    """The state of one resource type in a client. `seconds` is the time since the last push."""
 
-    `status` has the same values as in istiod. `seconds` is the time since the last push.
-    """
-
-    name: str
-    status: str
+    url: str
+    told: Subscription
     seconds: float | None
-    error: str = ""
-    url: str = ""
-    time: str = ""
-    sent: str = ""
-    acked: str = ""
+
+    @property
+    def name(self) -> str:
+        return SHORT_NAMES.get(self.url, self.url)
 
     @property
     def failed(self) -> bool:
-        return self.status == "ERROR"
+        return self.told.status == "ERROR"
 
     @property
     def late(self) -> bool:
-        return self.status == "STALE" and (self.seconds or 0) >= _LATE_SECONDS
+        return self.told.status == "STALE" and (self.seconds or 0) >= _LATE_SECONDS
 
     def __str__(self) -> str:
         """Format the state as istioctl does."""
-        status = self.status.replace("_", " ")
+        status = self.told.status.replace("_", " ")
         return status if self.seconds is None else f"{status} ({age(self.seconds)})"
 
 
@@ -132,16 +128,7 @@ def client(row: ClientRow, replica: str, now: float) -> Client:
 
 def _type_state(url: str, state: Subscription, now: float) -> TypeState:
     sent_at = seconds_of(state.sent_time)
-    return TypeState(
-        name=SHORT_NAMES.get(url, url),
-        status=state.status,
-        seconds=max(0.0, now - sent_at) if sent_at else None,
-        error=state.last_error,
-        url=url,
-        time=state.sent_time,
-        sent=state.sent,
-        acked=state.acked,
-    )
+    return TypeState(url, state, max(0.0, now - sent_at) if sent_at else None)
 
 
 def _order(state: TypeState) -> tuple[int, str]:
@@ -174,18 +161,11 @@ def _is_alive(pod: Tree) -> bool:
     return not ended and "deletionTimestamp" not in pod["metadata"]
 
 
-async def read_mesh(cluster: Cluster) -> list[Tree]:
-    """Return a control plane's view of all clusters. Raises the same errors as `read_clients`."""
-    replicas = await running_replicas(cluster)
-    clusters: list[Tree] = await read_page(cluster, replicas[0], "mesh")
-    return clusters
-
-
-async def read_traffic(cluster: Cluster) -> Tree:
-    """Return the flows of the mesh, and the state of each cluster's totals."""
-    replicas = await running_replicas(cluster)
-    page = await read_page(cluster, replicas[0], "traffic")
-    return {"flows": page.get("flows"), "clusters": page.get("clusters", [])}
+async def read_mesh(cluster: Cluster) -> Tree:
+    """Return a control plane's view of all clusters and flows. Raises the same errors as `read_clients`."""
+    replica = (await running_replicas(cluster))[0]
+    mesh, traffic = await read_page(cluster, replica, "mesh"), await read_page(cluster, replica, "traffic")
+    return {"mesh": mesh, "traffic": {"flows": traffic["flows"], "clusters": traffic["clusters"]}}
 
 
 def flow_rows(flows: Sequence[FlowRow]) -> list[list[str]]:
@@ -266,7 +246,7 @@ def _summary(client: Client) -> str:
 def details(client: Client) -> list[list[str]]:
     head = ["TYPE", "STATUS", "SENT", "ACCEPTED", "LAST ERROR"]
     states = (
-        [each.name, str(each), each.sent or "-", each.acked or "-", each.error or "-"]
+        [each.name, str(each), each.told.sent or "-", each.told.acked or "-", each.told.last_error or "-"]
         for each in client.types
     )
     return [head, *states]
@@ -305,9 +285,9 @@ def _client_config(client: Client) -> dict[str, Any]:
 
 
 def _xds_config(state: TypeState) -> dict[str, Any]:
-    config: dict[str, Any] = {"typeUrl": state.url, "configStatus": state.status}
-    if state.time:
-        config["lastUpdated"] = state.time
-    if state.error:
-        config["errorState"] = {"details": state.error}
+    config: dict[str, Any] = {"typeUrl": state.url, "configStatus": state.told.status}
+    if state.told.sent_time:
+        config["lastUpdated"] = state.told.sent_time
+    if state.told.last_error:
+        config["errorState"] = {"details": state.told.last_error}
     return config

@@ -12,7 +12,7 @@ from peerd.model.audience import EVERYBODY, NOBODY
 from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, Replica, find_replicas, read_page
+from peerd.operate.control_plane import PageError, Replica, find_replicas, read_paged
 from peerd.operate.errors import FINDINGS, NOT_ASKED, explain
 from peerd.operate.pages import Page, Part
 from peerd.operate.trees import Tree, conditions, key_of
@@ -30,7 +30,6 @@ _DOWN = "no Pod of peerd is ready, so the conditions may be out of date"
 
 class _Rows(Part, frozen=True):
     cluster: str
-    next: str
     services: list[SharedService]
 
 
@@ -68,7 +67,8 @@ async def read_services(cluster: Cluster, namespace: str) -> ClusterServices:
             ready = [each for each in await find_replicas(cluster) if each.ready]
         for replica in ready or ():
             with suppress(PageError):  # port-forwards may be forbidden, and an older peerd lacks the page
-                return await _ask(cluster, replica, namespace)
+                page = _SERVICES.decode(await read_paged(cluster, replica, "services", namespace=namespace))
+                return ClusterServices(page.cluster, cluster.context, LIVE, services=page.services)
         trees = await cluster.client.list(SERVICE, namespace)
     except (ApiError, ApiUnreachableError) as error:
         is_too_wide = isinstance(error, ApiError) and error.status == FORBIDDEN and not namespace
@@ -79,18 +79,6 @@ async def read_services(cluster: Cluster, namespace: str) -> ClusterServices:
     if ready == []:
         rows = [replace(row, verdict="unknown", reason="PeerdDown", message=_DOWN) for row in rows]
     return ClusterServices(name, cluster.context, WRITTEN, _DOWN if ready == [] else "", rows)
-
-
-async def _ask(cluster: Cluster, replica: Replica, namespace: str) -> ClusterServices:
-    rows: list[SharedService] = []
-    after = ""
-    while True:
-        page = _SERVICES.decode(
-            await read_page(cluster, replica, "services", namespace=namespace, after=after)
-        )
-        rows += page.services
-        if not (after := page.next):
-            return ClusterServices(page.cluster, cluster.context, LIVE, services=rows)
 
 
 def _from_conditions(services: Sequence[Tree]) -> Iterator[SharedService]:

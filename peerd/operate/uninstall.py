@@ -39,9 +39,9 @@ from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE, is_generated
 from peerd.model.keys import GENERATED_LABEL, INVENTORY_LABEL
 from peerd.model.mirror_secret import MIRRORS_LABEL, mirror_secret
 from peerd.model.mode import RunMode
-from peerd.operate.control_plane import PEERDS, mode_of
+from peerd.operate.control_plane import PEERDS
 from peerd.operate.namespaces import OPTION, installed_in
-from peerd.operate.trees import Tree, key_of
+from peerd.operate.trees import Tree, argument, key_of
 
 GENERATED = (GATEWAY, SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT, *reversed(manifests.RESOURCES))
 """The resource types of generated objects, in deletion order."""
@@ -91,7 +91,7 @@ class Uninstall:
         """Objects go in all namespaces, so a wrong system namespace must not hide a peerd."""
         for namespace in (self._namespace, *await installed_in(self._client)):
             for tree in filter(_replicas, await self._peerds(namespace)):
-                may_have_joined = mode_of(tree) in {RunMode.ADDON, ""}
+                may_have_joined = argument(tree, "--mode") in {RunMode.ADDON, ""}
                 first = "If `peerd join` installed it, run `peerd leave`. Otherwise run"
                 raise StillRunningError(
                     f"peerd still runs as Deployment {key_of(tree)}, so nothing was deleted."

@@ -11,7 +11,6 @@ from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, TRUST_DOMAIN
 from peerd.model.record import Record
 from peerd.operate import linked_from
 from peerd.operate.apply import owner_of
-from peerd.operate.control_plane import running_replicas
 from peerd.operate.drain import plan_weight
 from peerd.operate.errors import Attempt, NotDoneError, errors_of
 from peerd.operate.links import Link, Side
@@ -70,7 +69,7 @@ def links_between(
         if source in by_context:
             side = by_context[source]
             for link in side.links_to(by_context[target].name if target in by_context else target):
-                with attempt(), errors_of(source):
+                with attempt(source):
                     _check_owner(side, link)
                     links_by_context.setdefault(source, []).append(link)
     return [(by_context[context], links) for context, links in links_by_context.items()]
@@ -92,9 +91,8 @@ def _check_owner(side: Side, link: Link) -> None:
 
 async def read_effect(side: Side, links: Sequence[Link]) -> Effect:
     """May raise PageError, among other errors."""
-    replica = (await running_replicas(side.cluster))[0]
     gateways = sorted(link.key for link in links)
-    names = await read_names(side.cluster, replica, gateways)
+    names = await read_names(side.cluster, gateways)
     without_entries = effect(names, gateways, ())
     return effect(names, gateways, await _own_hosts(side)) if without_entries.ending else without_entries
 
@@ -185,14 +183,14 @@ async def delete_all(
                 await carry_out_and_tell(await linked_from.steps(each.side, add=each.staying), say)
     if drain_seconds:
         for side, link in flat:
-            with attempt(), errors_of(side.cluster.context):
+            with attempt(side.cluster.context):
                 await carry_out_and_tell([plan_weight(side, link.tree, 100)], say)
         await asyncio.sleep(drain_seconds)
     for side, link in flat:
-        with attempt():
+        with attempt(side.cluster.context):
             await carry_out_and_tell([_plan_deletion(side, link)], say)
     for each in callers:
-        with attempt(), errors_of(each.side.cluster.context):
+        with attempt(each.side.cluster.context):
             if each.ending:
                 await carry_out_and_tell(await linked_from.steps(each.side, remove=each.ending), say)
         for line in each.remarks:

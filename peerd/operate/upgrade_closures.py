@@ -11,7 +11,7 @@ from itertools import permutations
 
 from msgspec.structs import replace
 
-from peerd.kube.base import NOT_FOUND, ApiError, ApiUnreachableError
+from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import DEPLOYMENT, resource_of
 from peerd.model import keys
 from peerd.model.address import Workload
@@ -30,12 +30,11 @@ from peerd.model.problems.waypoints import CLOSED_TO_PEERS, ClosedProblem, Waypo
 from peerd.model.protection import CLOSING_RULES
 from peerd.model.routing import ClusterShare, Reason
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, running_replicas
-from peerd.operate.errors import NotDoneError
-from peerd.operate.install.running_istio import argument
+from peerd.operate.control_plane import PEERDS
+from peerd.operate.errors import CLUSTER_ERRORS
 from peerd.operate.overview import Overview, read_overview
 from peerd.operate.pages import DIAGNOSTICS, NameRow, read_names
-from peerd.operate.trees import Tree
+from peerd.operate.trees import Tree, argument, arguments
 from peerd.sources.decode import DecodeError, decode_checked, decode_tree
 from peerd.sources.faulty_policies import POLICIES
 
@@ -53,21 +52,20 @@ _VERDICTS = frozenset(
     )
 )
 _AT_HOME = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT})
-_UNREADABLE = ApiError, ApiUnreachableError, NotDoneError, PageError
 
 
 async def upgrade_closures(clusters: Sequence[Cluster]) -> list[tuple[str, Diagnostic]]:
     """Return each context with a warning: what an upgrade closes there, or why that is not known."""
     overviews = {}
     for cluster in clusters:
-        with suppress(*_UNREADABLE):  # no peerd answers there, which the commands report
+        with suppress(*CLUSTER_ERRORS):  # no peerd answers there, which the commands report
             overviews[cluster] = await read_overview(cluster)
     older = [cluster for cluster, page in overviews.items() if page.closing_rules < CLOSING_RULES]
     if not older:
         return []
     try:
         upgraded = {cluster: await _read(cluster, page) for cluster, page in overviews.items()}
-    except _UNREADABLE as error:
+    except CLUSTER_ERRORS as error:
         return [(older[0].context, CheckProblem.UpgradeNotPreviewed.of(str(error)))]
     for here, peer in [*permutations(upgraded.values(), 2)] * 2:  # a grant follows the first summary
         here.learn(peer)
@@ -166,8 +164,7 @@ async def _read(cluster: Cluster, page: Overview) -> _UpgradedCluster:
 
 
 async def _today(cluster: Cluster) -> tuple[list[Diagnostic], list[NameRow]]:
-    replica = (await running_replicas(cluster))[0]
-    return await DIAGNOSTICS.read(cluster, replica), await read_names(cluster, replica)
+    return await DIAGNOSTICS.read(cluster), await read_names(cluster)
 
 
 async def _list(cluster: Cluster, kind: kinds.Kind, namespace: str) -> list[Tree]:
@@ -178,26 +175,20 @@ async def _list(cluster: Cluster, kind: kinds.Kind, namespace: str) -> list[Tree
 
 
 async def _settings(cluster: Cluster, page: Overview) -> Settings:
-    found = await cluster.client.list(
-        DEPLOYMENT, page.system_namespace, labels="app.kubernetes.io/name=peerd"
-    )
-
-    def option(name: str) -> str:
-        return next((argument(tree, name) for tree in found), "")
-
+    peerd = next(iter(await cluster.client.list(DEPLOYMENT, page.system_namespace, labels=PEERDS)), None)
     return Settings(
         cluster_id=page.cluster,
         trust_domain=page.trust_domain,
         system_namespace=page.system_namespace,
         network=page.network,
-        revision=option("--revision"),
+        revision=argument(peerd, "--revision"),
         probe_failover=False,  # a peer that is down now must not hide its verdict
         domain=page.cluster_domain,
         mode=page.mode,
         gateway_namespaces=page.gateway_namespaces.east_west,
         trusted_gateway_namespaces=page.gateway_namespaces.remote,
-        endpoint_ranges=tuple(filter(None, option("--endpoint-ranges").split(","))),
+        endpoint_ranges=tuple(arguments(peerd, "--endpoint-ranges")),
         global_names=page.global_names,
         only_asked_names=page.only_asked_names,
-        sends_digests=option("--share-view") != "off",
+        sends_digests=argument(peerd, "--share-view") != "off",
     )

@@ -9,7 +9,6 @@ from peerd.model.keys import IMPORTERS, NETWORK, SIDECAR_PORT
 from peerd.model.kube.core import Namespace
 from peerd.model.printable import some
 from peerd.operate import linked_from
-from peerd.operate.control_plane import running_replicas
 from peerd.operate.links import Side
 from peerd.operate.pages import PEERS
 from peerd.operate.trees import label
@@ -39,7 +38,7 @@ async def ways_in(side: Side, cluster: str, deleted: Collection[str]) -> list[st
         return [
             f"{still}, because that has never had a link, and so admits every cluster. To end that, {fix}"
         ]
-    rows = await PEERS.read(side.cluster, (await running_replicas(side.cluster))[0])
+    rows = await PEERS.read(side.cluster)
     known = [KnownCluster(row.cluster or row.gateway, ca) for row in rows for ca in row.admitted_issuers]
     known += [*(overview.linked_from or ()), *(() if listed is None else listed.pins)]
     if listed is not None:

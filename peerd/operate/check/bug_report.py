@@ -20,11 +20,10 @@ from peerd.model.urls import shown_url, without_secrets
 from peerd.operate.check import report
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, find_replicas, read_name_rows, read_page
+from peerd.operate.control_plane import PageError, find_replicas, read_page, read_paged
 from peerd.operate.trees import Tree, conditions, label
 from peerd.status.service_conditions import FEDERATED
 
-_MORE_PAGES = ("names", "connections")
 _LOG_LINES, _LOG_BYTES = "5000", "4194304"
 
 _PROGRAMS = frozenset({"peerd", "envoy", "companion", "identity", "discovery", "istio-proxy", "install-cni"})
@@ -170,12 +169,9 @@ async def _ask(cluster: Cluster, here: ClusterFacts) -> AsyncIterator[tuple[str,
     if not here.replicas:
         return
     for replica in await find_replicas(cluster):
-        for page in _MORE_PAGES:
+        for page, read in (("names", read_paged), ("connections", read_page)):
             try:
-                if page == "names":
-                    content: object = {"names": await read_name_rows(cluster, replica)}
-                else:
-                    content = await read_page(cluster, replica, page)
+                content = await read(cluster, replica, page)
                 yield f"pages/{_safe(replica.name)}/{page}.json", json_lines(content)
             except PageError as error:
                 yield f"page {page}", str(error)

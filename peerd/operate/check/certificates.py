@@ -12,7 +12,6 @@ from peerd.identity.rotation import Stage
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
 from peerd.model.diagnostic import Diagnostic, Level, note
-from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Line, line_of
@@ -28,18 +27,13 @@ from peerd.transport.tls import public_key_sha256
 def ca(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Say who signs. What is wrong with an external CA, peerd reports itself."""
     here.page(DIAGNOSTICS)
-    address = _external_ca(here)
+    address = here.overview.ca_address
     yield Line(f"peerd has its certificate from {address}" if address else "peerd signs the certificates")
-
-
-def _external_ca(here: ClusterFacts) -> str:
-    """Return the address of the CA, or "" if that is peerd. Raises UnknownError."""
-    return here.overview.ca_address
 
 
 def _holder(here: ClusterFacts) -> str:
     """Return the object that holds the cluster's CA, or "" if that is an external CA's business."""
-    is_in_secret = not _external_ca(here) or here.overview.mode.has_istiod
+    is_in_secret = not here.overview.ca_address or here.overview.mode.has_istiod
     return f"Secret/{here.system_namespaces[0]}/cacerts" if is_in_secret else ""
 
 
@@ -68,7 +62,7 @@ def _expiry(here: ClusterFacts) -> Iterator[Diagnostic]:
         if (kind := expiry_problem(left, lifetime)) is None:
             continue
         state = f"ends in {age(left)}" if left > 0 else "has expired"
-        fix = f"renew the issuer of the CA at {_external_ca(here)}"
+        fix = f"renew the issuer of the CA at {here.overview.ca_address}"
         if _holder(here):
             fix = "make a new CA with `peerd certs rotate`, and put its files into the Secret"
         yield replace(
@@ -118,7 +112,7 @@ def _distrust(here: ClusterFacts, other: ClusterFacts) -> Diagnostic:
         if holder
         else _add_to_external(here)
     )
-    if here.mode is other.mode is RunMode.ADDON:
+    if here.mode.has_istiod and other.mode.has_istiod:
         fix = peerd_command("join", (here.context, other.context))
     problem = CheckProblem.RootNotTrusted(holder, ROOTS_KEY if holder else "", here.name, other.name, fix)
     return replace(problem, reason=f"SHA-256 of its key: {root}", works=works)
@@ -182,7 +176,7 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Diagnostic]:
             continue
         held = _keys(tree)
         for key, cluster in needed.items():
-            if key and key not in held and all(each.root != key for each in here.listed):
+            if key and key not in held and all(each.root != key for each in here.overview.trusted_domains):
                 where = f"ConfigMap/{key_of(tree)}", f"data.{ROOTS_KEY}"
                 fix = _add_root(here, cluster) if _holder(here) else _add_to_external(here)
                 problem = CheckProblem.ProxiesLackRoot(*where, here.name, cluster, fix)
@@ -197,7 +191,7 @@ def _add_root(here: ClusterFacts, signer: str) -> str:
 
 
 def _add_to_external(here: ClusterFacts) -> str:
-    return f"add that root to the roots that the CA at {_external_ca(here)} distributes"
+    return f"add that root to the roots that the CA at {here.overview.ca_address} distributes"
 
 
 def _keys(tree: Tree) -> set[str]:

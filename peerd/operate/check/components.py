@@ -13,14 +13,14 @@ from peerd.model.problems.checks import CheckProblem
 from peerd.model.resource import AUTHORIZATION
 from peerd.model.versions import Version, dotted, numbers, tag_of
 from peerd.model.ztunnel_features import lacking, release_of
-from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
+from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.check.istio_releases import support_problems, version_of
 from peerd.operate.check.sizes import outgrown
 from peerd.operate.overview import BASICS
 from peerd.operate.pages import SYNCZ
 from peerd.operate.times import age, seconds_of
-from peerd.operate.trees import Tree, conditions, is_ready, key_of, label
+from peerd.operate.trees import Tree, conditions, containers, is_ready, key_of, label
 
 _START_SECONDS = 120.0
 """How long a new Pod may take to become ready."""

@@ -15,14 +15,14 @@ from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.operate.check import conditions_only
-from peerd.operate.check.facts import ClusterFacts, Mesh, containers
+from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.check.istio_releases import advice
 from peerd.operate.check.problems import finding_of
 from peerd.operate.control_plane import emergency_stop
 from peerd.operate.overview import BASICS, Writer
 from peerd.operate.pages import MIRRORS
-from peerd.operate.trees import annotation, key_of
+from peerd.operate.trees import annotation, argument, key_of
 from peerd.sources.validation import without_nulls
 
 
@@ -32,13 +32,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     if not mode.has_istiod:
         yield only(Level.OK, "peerd runs without an istiod")
         return
-    arguments = [
-        word
-        for tree in here.items("peerd deployments")
-        for each in containers(tree)
-        for word in each.get("args") or ()
-    ]
-    if "--istiod-flags=right" in arguments:
+    if any(argument(tree, "--istiod-flags") == "right" for tree in here.items("peerd deployments")):
         yield only(Level.OK, "istiod's flags are right, as --istiod-flags says")
         return
     namespace = here.overview.system_namespace

@@ -8,7 +8,6 @@ import shlex
 from contextlib import suppress
 
 from peerd.model.balancers import hint_for_unreachable
-from peerd.model.mode import RunMode
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link
@@ -89,10 +88,10 @@ class _FailedDial:
     def _fix_of(self, cause: str) -> str:
         """Return the fix for a cause, or "" if the cause alone does not decide it."""
         fix = _FIXES.get(cause, "").format(peer=self._name, address=self._dial.address, relink=self._relink)
-        if cause in {Cause.UNKNOWN_ROOT, Cause.OUR_ROOT_UNKNOWN} and self._here.mode is RunMode.ADDON:
+        if cause in {Cause.UNKNOWN_ROOT, Cause.OUR_ROOT_UNKNOWN} and self._here.mode.has_istiod:
             if self._peer is None:
                 return f"run `peerd join` for both clusters; without `join`, {fix}"
-            if self._peer.mode is RunMode.ADDON:
+            if self._peer.mode.has_istiod:
                 return peerd_command("join", (self._here.context, self._peer.context))
         return fix
 

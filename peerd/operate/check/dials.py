@@ -13,13 +13,13 @@ from peerd.operate.check.dial_fixes import fix_of_dial, relink
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Line, line_of, only
 from peerd.operate.links import Link
-from peerd.operate.pages import Dial
+from peerd.operate.pages import CONTROL_PLANE, DATA_PLANE, Dial
 from peerd.operate.trees import conditions
 from peerd.status.conditions import CONNECTED
 from peerd.status.gateway_conditions import Path, PathFacts, path_problem
 from peerd.transport.dial import Cause, DialStep
 
-_NAMES = {"controlPlane": "control plane", "dataPlane": "gateway"}
+_NAMES = {CONTROL_PLANE: "control plane", DATA_PLANE: "gateway"}
 
 
 def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
@@ -28,7 +28,7 @@ def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
     if not findings:
         yield only(Level.INFO, "no other cluster is linked")
         return
-    if plane == "dataPlane":
+    if plane == DATA_PLANE:
         answering = {finding.object for finding in findings if finding.severity in {Level.OK, Level.INFO}}
         findings += filter(
             None, (_past_the_dial(here, link) for link in here.links if link.object in answering)
@@ -96,9 +96,9 @@ def _describe_steps(dial: Dial) -> str:
 
 def _remembered(here: ClusterFacts, link: Link, plane: str) -> Diagnostic:
     """Use the Gateway's status for a link that was not dialled. A good status may be outdated."""
-    if plane == "dataPlane" and (finding := _past_the_dial(here, link)):
+    if plane == DATA_PLANE and (finding := _past_the_dial(here, link)):
         return finding
-    condition = link.data_plane if plane == "dataPlane" else conditions(link.tree).get(CONNECTED, {})
+    condition = link.data_plane if plane == DATA_PLANE else conditions(link.tree).get(CONNECTED, {})
     if condition.get("status") == "False":
         fix = here.describe(link.tree)
         problem = CheckProblem.AllDialsFail(link.object, "", link.peer, _NAMES[plane], "any address", fix)
@@ -119,4 +119,4 @@ def _field(step: str, plane: str) -> str:
         return "metadata.annotations"
     if step in {DialStep.TLS, DialStep.ANSWER}:
         return ""  # something answers at the address, so no field of the link is known to be wrong
-    return "spec.addresses" if plane == "controlPlane" or step == DialStep.NAME else "spec.listeners"
+    return "spec.addresses" if plane == CONTROL_PLANE or step == DialStep.NAME else "spec.listeners"

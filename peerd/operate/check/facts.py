@@ -2,10 +2,9 @@
 
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import cached_property
-from itertools import pairwise
 from typing import Any, TypeVar, cast
 
 from msgspec.structs import replace
@@ -29,9 +28,8 @@ from peerd.operate.pages import (
     OtherVersionError,
     Page,
     PeerRow,
-    TrustedDomain,
 )
-from peerd.operate.trees import Tree, annotation, label
+from peerd.operate.trees import Tree, annotation, argument, label
 
 T = TypeVar("T")
 
@@ -54,7 +52,6 @@ class ReplicaFacts(Record, frozen=True, gc=True, dict=True):
 
     namespace: str
     name: str
-    revision: str = ""
     pages: dict[str, Any] = {}
     problems: dict[str, str] = {}
     probes: dict[str, Tree] = {}
@@ -146,11 +143,6 @@ class ClusterFacts(Record, frozen=True, gc=True, dict=True):
         """The problems that any replica reports."""
         return sorted({problem for page in self.pages(DIAGNOSTICS) for problem in page})
 
-    @property
-    def listed(self) -> tuple[TrustedDomain, ...]:
-        """The trust domains that the operator has listed; raises UnknownError."""
-        return self.overview.trusted_domains
-
     def trusts(self, other: "ClusterFacts") -> bool | None:
         """Whether this cluster accepts the root of *other* for its trust domain; None if that is unknown."""
         try:
@@ -193,8 +185,7 @@ class ClusterFacts(Record, frozen=True, gc=True, dict=True):
     def option(self, name: str) -> str:
         """Return the value of an option of `peerd serve`, or "". Reading it needs no port-forward."""
         trees = (*self.objects.get("peerd deployments", ()), *self.objects.get("peerd pods", ()))
-        values = (container_argument(each, name) for tree in trees for each in containers(tree))
-        return next(filter(None, values), "")
+        return next(filter(None, (argument(tree, name) for tree in trees)), "")
 
     @property
     def lease(self) -> Tree | None:
@@ -297,22 +288,3 @@ def with_gateway_owners(clusters: Sequence[ClusterFacts]) -> tuple[ClusterFacts,
                 owners.setdefault(address, set()).add(here.name)
     single = {address: name for address, (name, *others) in owners.items() if not others}
     return tuple(replace(here, gateway_owners=single) for here in clusters)
-
-
-def containers(tree: Tree) -> Iterator[Tree]:
-    spec = tree["spec"]
-    yield from (spec["template"]["spec"] if "template" in spec else spec).get("containers") or ()
-
-
-def container_argument(container: Tree, option: str) -> str:
-    """Return the value of `--option=value` or `--option value`, or ""."""
-    words = [part for word in container.get("args") or () for part in word.split("=", 1)]
-    return next((value for name, value in pairwise(words) if name == option), "")
-
-
-def variable(tree: Tree, name: str) -> str | None:
-    for container in containers(tree):
-        for each in container.get("env") or ():
-            if each["name"] == name and "valueFrom" not in each:
-                return str(each.get("value", ""))
-    return None

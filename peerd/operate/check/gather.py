@@ -29,6 +29,7 @@ from peerd.operate.check.facts import (
 )
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import (
+    PEERDS,
     PageError,
     Replica,
     find_replicas,
@@ -40,7 +41,7 @@ from peerd.operate.namespaces import GATEWAY_NAMESPACE, component_namespaces
 from peerd.operate.overview import BASICS
 from peerd.operate.pages import PEERS
 from peerd.operate.port_forward import PortForward
-from peerd.operate.trees import Tree, is_ready
+from peerd.operate.trees import Tree, arguments, is_ready
 
 T = TypeVar("T")
 
@@ -65,8 +66,8 @@ class Query(Record, frozen=True):
 QUERIES = {
     "namespaces": Query(resource_of(kinds.NAMESPACE), anywhere=True),
     "gateways": Query(resources.GATEWAY, anywhere=True),
-    "peerd pods": Query(resources.POD, "app.kubernetes.io/name=peerd"),
-    "peerd deployments": Query(resources.DEPLOYMENT, "app.kubernetes.io/name=peerd"),
+    "peerd pods": Query(resources.POD, PEERDS),
+    "peerd deployments": Query(resources.DEPLOYMENT, PEERDS),
     "istiod pods": Query(resources.POD, "app=istiod,app.kubernetes.io/name!=peerd"),
     "istiod deployments": Query(resources.DEPLOYMENT, "app=istiod,app.kubernetes.io/name!=peerd"),
     "ztunnel pods": Query(resources.POD, "app=ztunnel"),
@@ -138,15 +139,10 @@ def without_tenants(facts: ClusterFacts, trusted: frozenset[str]) -> ClusterFact
         places = facts.overview.gateway_namespaces
         own, remote = frozenset(places.east_west), frozenset(places.remote)
     except UnknownError:  # take peerd's defaults, and the arguments of those Pods that no tenant can start
-        ours = {
-            name: tuple(
-                tree for tree in facts.objects.get(name, ()) if tree["metadata"]["namespace"] in trusted
-            )
-            for name in ("peerd deployments", "peerd pods")
-        }
-        option = msgspec.structs.replace(facts, objects=ours).option
-        remote = trusted | {GATEWAY_NAMESPACE, *option("--trusted-gateway-namespaces").split(",")}
-        own = remote.union(option("--gateway-namespaces").split(","))
+        trees = (*facts.objects.get("peerd deployments", ()), *facts.objects.get("peerd pods", ()))
+        ours = next((tree for tree in trees if tree["metadata"]["namespace"] in trusted), None)
+        remote = trusted | {GATEWAY_NAMESPACE, *arguments(ours, "--trusted-gateway-namespaces")}
+        own = remote.union(arguments(ours, "--gateway-namespaces"))
 
     def counts(name: str, tree: Tree) -> bool:
         namespace = tree["metadata"].get("namespace")
@@ -227,7 +223,6 @@ async def _replica(cluster: Cluster, replica: Replica, forward: PortForward, *, 
     return ReplicaFacts(
         namespace=replica.namespace,
         name=replica.name,
-        revision=replica.revision,
         pages={name: page for name, page in pages.items() if page is not None},
         problems=problems,
         probes={gateway: each for gateway, each in zip(links, answers, strict=True) if each is not None},

@@ -8,8 +8,7 @@ from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
 from peerd.model.versions import Version, dotted
-from peerd.operate.check.facts import containers
-from peerd.operate.trees import Tree
+from peerd.operate.trees import Tree, containers
 
 
 class ReleaseLine(Record, frozen=True):
@@ -36,7 +35,7 @@ _DELAYING_SUCCESSES = 5  # of the readiness probe, as in the manual's patch
 
 def image_of(workload: Tree) -> str:
     """Istio's program is the first container. Others have version numbers of their own."""
-    return str(next(containers(workload), {}).get("image", ""))
+    return str(containers(workload)[0].get("image", ""))
 
 
 def version_of(workload: Tree) -> Version:
@@ -62,7 +61,7 @@ def support_warnings(version: Version) -> list[str]:
 
 def has_fault(istiod: Tree, fault: Fault) -> bool:
     """Return whether the Deployment *istiod* has the fault, and still lacks the remedy."""
-    probe = next(containers(istiod), {}).get("readinessProbe") or {}
+    probe = containers(istiod)[0].get("readinessProbe") or {}
     if fault is READY_TOO_EARLY and probe.get("successThreshold", 1) >= _DELAYING_SUCCESSES:
         return False
     return fault.affects(version_of(istiod))

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPIRE_AFTER, SERVICE_TYPE
-from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.links import LinkProblem
@@ -23,7 +22,7 @@ from peerd.operate.check.problems import finding_of
 from peerd.operate.check.services import exported
 from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link, problem_of
-from peerd.operate.pages import CONTROL_PLANE, MESH, PEERS, MeshRow, PeerRow
+from peerd.operate.pages import CONTROL_PLANE, DATA_PLANE, MESH, PEERS, MeshRow, PeerRow
 from peerd.operate.times import moment, seconds_of
 from peerd.operate.trees import Tree, annotation, conditions, key_of
 from peerd.peering.core.session import PeerState
@@ -71,7 +70,7 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Diagnostic:
     state = f"is at {', '.join(addresses)}, but has a problem" if addresses else "has no address"
     field = "spec" if refused.get("type") == ACCEPTED else "status.addresses"
     fix = here.describe(tree) if addresses else here.describe(tree, "service")
-    if not addresses and here.mode is RunMode.ADDON:
+    if not addresses and here.mode.has_istiod:
         option = shlex.join(("--node-ports", here.context))
         fix += f"; if the cluster has no load balancers, run `peerd join` again with `{option}`"
     return replace(
@@ -112,9 +111,7 @@ def peers(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = [finding for link in links for finding in _peer(here, mesh, link)] + [*_one_way(here, mesh)]
     if not findings:
         fix = (
-            mesh.join_command()
-            if here.mode is RunMode.ADDON
-            else peerd_command("multicluster link", mesh.contexts)
+            mesh.join_command() if here.mode.has_istiod else peerd_command("multicluster link", mesh.contexts)
         )
         yield only(Level.INFO, "no other cluster is linked", fix=fix)
         return
@@ -256,8 +253,8 @@ def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     yield line_of(findings, "links use the current addresses of the gateways")
 
 
-control = partial(dial_findings, plane="controlPlane")
-data = partial(dial_findings, plane="dataPlane")
+control = partial(dial_findings, plane=CONTROL_PLANE)
+data = partial(dial_findings, plane=DATA_PLANE)
 
 
 def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:

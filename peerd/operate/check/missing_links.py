@@ -11,7 +11,6 @@ from peerd.explain.conditions import details_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPORT_TO
-from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.problems.catalogue import AREAS
 from peerd.model.problems.checks import CheckProblem
@@ -66,7 +65,7 @@ def _servers(other: ClusterFacts, service: Tree, *, caller: str) -> Iterator[str
 def _finding(here: ClusterFacts, mesh: Mesh, name: str, servers: Sequence[str]) -> Diagnostic:
     peer = mesh.find(servers[0])
     contexts = here.context, peer.context if peer else servers[0]  # a context is often the cluster's id
-    if here.mode is RunMode.ADDON:
+    if here.mode.has_istiod:
         fix = peerd_command("join", contexts, "--link-joined")
     else:
         fix = peerd_command("multicluster link", contexts)

@@ -7,14 +7,13 @@ from msgspec.structs import replace
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.keys import TRUST_DOMAIN
-from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.links import LinkProblem
-from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, variable
+from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Line, line_of
 from peerd.operate.links import Link
 from peerd.operate.pages import DIAGNOSTICS
-from peerd.operate.trees import Tree, annotation, key_of, label
+from peerd.operate.trees import Tree, annotation, key_of, label, variable
 
 _NETWORK_FIELD = f"metadata.labels[{keys.NETWORK}]"
 _KEPT = "services that were imported before"
@@ -117,7 +116,7 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Diagnostic]:
             wanted = name or _guess(here, mesh)
             text = f"is called {written}, but peerd calls it {name}" if written else "has no name"
             fix = here.kubectl("label", "namespace", namespace, f"{keys.NETWORK}={wanted}", "--overwrite")
-            if here.mode is RunMode.ADDON:  # a new label would let istiod's ztunnels skip waypoints (D87)
+            if here.mode.has_istiod:  # a new label would let istiod's ztunnels skip waypoints (D87)
                 fix = f"set network={written or wanted} in the values of the chart peerd"
             where = f"Namespace/{namespace}", _NETWORK_FIELD
             problem = CheckProblem.NetworkLabelWrong(*where, here.name, text, fix)
@@ -137,7 +136,7 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Diagnostic]:
 
 
 def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Diagnostic]:
-    if here.mode is RunMode.ADDON:  # istiod goes by the label, even if peerd has a name of its own
+    if here.mode.has_istiod:  # istiod goes by the label, even if peerd has a name of its own
         name = next(iter(_namespace_labels(here).values()), name)
     for tree in here.objects.get("daemon sets", ()):
         if (tree["spec"]["template"]["metadata"].get("labels") or {}).get("app") != "ztunnel":

@@ -31,7 +31,7 @@ def policy(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     """Name the rules that listed trust domains widen, and what an upgrade closes. peerd reports the rest."""
     here.page(DIAGNOSTICS)
     own = here.basics.trust_domain
-    listed = {domain.name for domain in here.listed} - {own}
+    listed = {domain.name for domain in here.overview.trusted_domains} - {own}
     trees = here.items("policies") if listed else ()
     written = (msgspec.convert(without_nulls(tree), AuthorizationPolicy) for tree in trees)
     findings = [finding for each in written for finding in _changed(each, own, listed)]

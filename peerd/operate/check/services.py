@@ -11,7 +11,6 @@ from peerd.derive.names.scope import SHARING_LABEL
 from peerd.explain.conditions import details_of
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE
-from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
@@ -56,7 +55,7 @@ def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     # A Service that a mistake keeps from being global has only the condition PROBLEM.
     findings = [finding for tree in here.items("services") for finding in _service(here, tree, problems)]
     findings = with_missing_links(findings, here, mesh)
-    if here.mode is RunMode.ADDON:
+    if here.mode.has_istiod:
         findings += _forgotten_labels(here, mesh)
     # The conditions of new Services come late. This count also has those that only peers share.
     count = len(shared) + max(0, shared_count(here) - len(exported(here)))
@@ -71,7 +70,7 @@ def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         details=tuple(conditions(tree)[FEDERATED]["message"] for tree in shared),
     )
     yield line_of((names, *findings), f"{names.message}; none has a problem")
-    if here.mode is RunMode.ADDON and not here.has_only_asked_names:
+    if here.mode.has_istiod and not here.has_only_asked_names:
         yield from _unasked_names(here)
 
 

@@ -7,9 +7,9 @@ from peerd.model.problems.checks import CheckProblem
 from peerd.model.resource import CLUSTER, SHORT_NAMES
 from peerd.model.sizes import SIZES, idle_gateway_mib
 from peerd.model.units import parse_quantity
-from peerd.operate.check.facts import ClusterFacts, containers
+from peerd.operate.check.facts import ClusterFacts
 from peerd.operate.overview import BASICS
-from peerd.operate.trees import Tree
+from peerd.operate.trees import Tree, containers
 
 # Parts of the limit. peerd itself warns at 80 %. A gateway sheds load from 45 %, and tunnels need room.
 _PEERD_SHARE, _GATEWAY_SHARE = 0.6, 0.4

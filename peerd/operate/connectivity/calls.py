@@ -10,6 +10,8 @@ from peerd.operate.connectivity.steps import LARGE, Figures, StepError, Steps
 
 Explain = Callable[[Direction, StepError], Awaitable[tuple[str, str]]]
 """Returns the cause of a failure with its fix, and its code."""
+_Work = Callable[[Steps], Awaitable[Figures | None]]
+"""Work that only prepares a step returns None, so the step has not passed yet."""
 
 
 class Calls:
@@ -26,7 +28,7 @@ class Calls:
         """*pods* has the Pods of each source, by cluster and role."""
         every = [Steps(each, self._report.namespace, pods[each.source.name], patience) for each in directions]
         self._tell("Calling by name")
-        answering = await self._all(every, CallStep.NAME, Steps.first_answers, is_preparation=True)
+        answering = await self._all(every, CallStep.NAME, Steps.first_answers)
         # What is measured runs alone, because the directions share gateways.
         working = [each for each in answering if await self._one(each, CallStep.NAME, Steps.by_name)]
         if not working:
@@ -40,7 +42,7 @@ class Calls:
         self._tell("Failing over to the other cluster")
         # Clusters of different segments share no name.
         sharing = [each for each in working if each.direction.source.domain == each.direction.target.domain]
-        sharing = await self._all(sharing, CallStep.FAILOVER, Steps.before_failover, is_preparation=True)
+        sharing = await self._all(sharing, CallStep.FAILOVER, Steps.before_failover)
         sharing = await self._set_ready(sharing, pods, CallStep.FAILOVER, ready=False)
         moved = await self._all(sharing, CallStep.FAILOVER, Steps.failover)
         self._tell("Returning")
@@ -51,34 +53,17 @@ class Calls:
     async def _set_ready(
         self, some: Sequence[Steps], pods: Mapping[str, dict[str, Pod]], step: CallStep, *, ready: bool
     ) -> list[Steps]:
-        async def order(steps: Steps) -> Figures:
+        async def order(steps: Steps) -> None:
             await pods[steps.direction.source.name][NEIGHBOUR].set_ready(ready=ready)
-            return {}
 
-        return await self._all(some, step, order, is_preparation=True)
+        return await self._all(some, step, order)
 
-    async def _all(
-        self,
-        some: Sequence[Steps],
-        step: CallStep,
-        work: Callable[[Steps], Awaitable[Figures]],
-        *,
-        is_preparation: bool = False,
-    ) -> list[Steps]:
+    async def _all(self, some: Sequence[Steps], step: CallStep, work: _Work) -> list[Steps]:
         """Return the directions that passed."""
-        passed = await asyncio.gather(
-            *(self._one(each, step, work, is_preparation=is_preparation) for each in some)
-        )
+        passed = await asyncio.gather(*(self._one(each, step, work) for each in some))
         return [each for each, has_passed in zip(some, passed, strict=True) if has_passed]
 
-    async def _one(
-        self,
-        steps: Steps,
-        step: CallStep,
-        work: Callable[[Steps], Awaitable[Figures]],
-        *,
-        is_preparation: bool = False,
-    ) -> bool:
+    async def _one(self, steps: Steps, step: CallStep, work: _Work) -> bool:
         direction = steps.direction
         outcomes = self._report.directions[direction.source.name, direction.target.name]
         try:
@@ -91,7 +76,7 @@ class Calls:
             outcomes[step] = Outcome(Result.FAILED, seen=str(error), code=error.problem.code)
             outcomes[step] = Outcome(Result.FAILED, {}, str(error), *await self._explain(direction, error))
         else:
-            if not is_preparation:
+            if figures is not None:
                 outcomes[step] = Outcome(Result.PASSED, figures)
             return True
         return False

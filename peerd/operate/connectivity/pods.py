@@ -1,9 +1,5 @@
 """Gives orders to the test's Pods (program.py), through port-forwards."""
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
-from typing import Protocol
-
 import msgspec
 
 from peerd.model.record import Record
@@ -33,36 +29,24 @@ class Answer(Record, frozen=True):
     refused: bool = False
 
 
-class Pod(Protocol):
-    """Both methods raise NoContactError."""
+class Pod(PortForward):
+    """Takes orders while its `async with` block runs. An order raises NoContactError."""
+
+    def __init__(self, cluster: Cluster, namespace: str, name: str) -> None:
+        super().__init__(cluster.credentials, namespace, name, ORDERS)
+        self._name = f"Pod {namespace}/{name} in context {cluster.context}"
 
     async def call(self, host: str, port: int, size: int = 1) -> Answer:
         """Let the Pod send *size* bytes over a new connection, and read them back."""
-
-    async def set_ready(self, *, ready: bool) -> None:
-        """Let the Pod pass or fail its readiness probe. It goes on answering calls."""
-
-
-class _ForwardedPod:
-    def __init__(self, name: str, forward: PortForward) -> None:
-        self._name = name
-        self._forward = forward
-
-    async def call(self, host: str, port: int, size: int = 1) -> Answer:
         return await self._order("call", host=host, port=port, size=size, patience=SILENT_SECONDS)
 
     async def set_ready(self, *, ready: bool) -> None:
+        """Let the Pod pass or fail its readiness probe. It goes on answering calls."""
         await self._order("ready", ready=ready)
 
     async def _order(self, what: str, **order: object) -> Answer:
         try:
-            body = await self._forward.request("POST", f"/{what}", _ORDER_SECONDS, json=order)
+            body = await self.request("POST", f"/{what}", _ORDER_SECONDS, json=order)
             return msgspec.json.decode(body, type=Answer)
         except (RequestError, msgspec.DecodeError) as error:
             raise NoContactError(f"{self._name} takes no orders: {error}") from error
-
-
-@asynccontextmanager
-async def reach(cluster: Cluster, namespace: str, name: str) -> AsyncIterator[Pod]:
-    async with PortForward(cluster.credentials, namespace, name, ORDERS) as forward:
-        yield _ForwardedPod(f"Pod {namespace}/{name} in context {cluster.context}", forward)

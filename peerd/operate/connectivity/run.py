@@ -7,7 +7,6 @@ from functools import partial
 from itertools import permutations
 from typing import TypeVar
 
-from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.connectivity.calls import Calls
@@ -22,11 +21,10 @@ from peerd.operate.connectivity.plan import (
     linked_directions,
     read_member,
 )
-from peerd.operate.connectivity.pods import Pod, reach
+from peerd.operate.connectivity.pods import Pod
 from peerd.operate.connectivity.report import Report
 from peerd.operate.connectivity.sandbox import Sandbox
-from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NotDoneError, explain, refusals_of
+from peerd.operate.errors import CLUSTER_ERRORS, NotDoneError, explain, refusals_of
 from peerd.transport.tasks import first_of
 
 _REMOVAL_SECONDS = 120.0
@@ -119,7 +117,7 @@ class Run:
             for name, cluster in ready.items():
                 for role in (CLIENT, NEIGHBOUR):
                     pods[name][role] = await stack.enter_async_context(
-                        reach(cluster, self._wanted.namespace, role)
+                        Pod(cluster, self._wanted.namespace, role)
                     )
             calls = Calls(self._report, partial(cause_of, self._wanted.namespace), self._tell)
             await calls.make(directions, pods, self._wanted.patience)
@@ -152,7 +150,7 @@ class Run:
         """Put a cluster's error into the report, so that the other clusters go on."""
         try:
             return await work
-        except (NotDoneError, ApiError, ApiUnreachableError, PageError) as error:
+        except CLUSTER_ERRORS as error:
             lines = self._report.problems if isinstance(error, NotDoneError) else self._report.unreachable
             lines.append(f"{where}: {explain(error).removeprefix(f'{where}: ')}")
             return None

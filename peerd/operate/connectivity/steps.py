@@ -60,10 +60,9 @@ class Steps:
         # On one network, or by an ordinary name, a ready neighbour only gets a part of the calls.
         self._near = 1 if direction.on_one_network or not direction.has_global_names else _STEADY
 
-    async def first_answers(self) -> Figures:
+    async def first_answers(self) -> None:
         """Wait until the name that only the target serves has arrived everywhere."""
         await self._settle(Call(CLIENT, self._remote), self._server, _STEADY, may_fail=True)
-        return {}
 
     async def by_name(self) -> Figures:
         call = Call(CLIENT, self._remote)
@@ -94,9 +93,8 @@ class Steps:
                 raise self._failed(call, f"should be refused at once, but: {answer.error}")
         return {}
 
-    async def before_failover(self) -> Figures:
+    async def before_failover(self) -> None:
         await self._settle(self._shared, self._neighbour, self._near, may_fail=True)
-        return {}
 
     async def failover(self) -> Figures:
         """Check that calls move to the target without a failure, now that the neighbour is not ready."""

@@ -43,11 +43,6 @@ def check_image(image: str) -> str:
     return f"{text}; {fix}"
 
 
-def check_image_of(releases: Iterable[Release]) -> str:
-    """Check the image that these releases name, as `check_image` does."""
-    return check_image(image_in({release.name: release.values for release in releases}))
-
-
 def check_values(releases: Iterable[Release]) -> str:
     """Render peerd's own releases. Return a warning, or "". Raises NotDoneError."""
     for release in releases:

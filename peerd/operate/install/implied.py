@@ -10,8 +10,8 @@ from typing import Any
 from peerd.explain.facts import dig
 from peerd.model.documents import UnreadableFileError, read_yaml
 from peerd.model.record import Record
+from peerd.operate.namespaces import GATEWAY_NAMESPACE
 
-GATEWAY_NAMESPACE = "istio-eastwest"
 EXTENSIONS = "gloo-extensions-config"
 AUTOMATIC = "PEERING_AUTOMATIC_LOCAL_GATEWAY"
 

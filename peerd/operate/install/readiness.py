@@ -11,7 +11,7 @@ from peerd.model.record import Record
 from peerd.operate.errors import NotDoneError
 from peerd.operate.plan.steps import Release, Wait
 from peerd.operate.plan.tools import GATEWAYS, Tools
-from peerd.operate.trees import Tree, conditions
+from peerd.operate.trees import Tree, annotation, argument, conditions, containers, is_ready, key_of, label
 
 _PAUSE_SECONDS = 2
 _PULL_SECONDS = 45  # the kubelet tries three times meanwhile
@@ -96,16 +96,11 @@ def _look(awaited: Sequence[Release], tools: Tools) -> Iterator[Unready]:
 
 def unready(trees: Sequence[Tree], names: set[str]) -> Iterator[Unready]:
     """Judge the objects of the releases *names*. *trees* are the objects of one namespace."""
-    ours = [
-        tree
-        for tree in trees
-        if tree["metadata"].get("annotations", {}).get("meta.helm.sh/release-name") in names
-    ]
+    ours = [tree for tree in trees if annotation(tree, "meta.helm.sh/release-name") in names]
     workloads = [tree for tree in ours if tree["kind"] in {"Deployment", "DaemonSet"}]
     for workload in workloads:
         yield from unready_workload(workload, trees)
-    arguments = (each for tree in workloads for each in reversed(_pod(tree)["containers"][0].get("args", ())))
-    image = next((each.partition("=")[2] for each in arguments if each.startswith("--gateway-image=")), "")
+    image = next(filter(None, (argument(tree, "--gateway-image") for tree in workloads)), "")
     for tree in ours:
         if image and tree["kind"] == "Gateway" and tree["spec"]["gatewayClassName"] == "istio-eastwest":
             yield from _gateway(tree, image, trees)
@@ -118,7 +113,7 @@ def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unrea
     """
     # After a switch to node ports, the status still tells of the load balancer for a moment.
     needs_balancer = gateway["metadata"]["annotations"].get(keys.SERVICE_TYPE.name) != "nodeport"
-    accepted = _condition(gateway, "Accepted")
+    accepted = conditions(gateway).get("Accepted", {})
     if accepted.get("status") == "False":
         why = accepted.get("message", "is not accepted")
         yield Unready(_name(gateway), why, lacks_balancer=needs_balancer and _BALANCER_QUOTA in why)
@@ -127,8 +122,8 @@ def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unrea
         tree
         for tree in trees
         if tree["kind"] == "Deployment"
-        and tree["metadata"].get("labels", {}).get(keys.GATEWAY_NAME) == gateway["metadata"]["name"]
-        and any(each["image"] == image for each in _pod(tree)["containers"])
+        and label(tree, keys.GATEWAY_NAME) == gateway["metadata"]["name"]
+        and any(each["image"] == image for each in containers(tree))
     ]
     if not deployments:
         yield Unready(_name(gateway), f"has no Deployment with the image {image}; see peerd's log")
@@ -158,16 +153,15 @@ def unready_workload(workload: Tree, trees: Sequence[Tree]) -> Iterator[Unready]
         if tree["kind"] == "Pod"
         and selector <= tree["metadata"].get("labels", {}).items()
         and "deletionTimestamp" not in tree["metadata"]
-        and _condition(tree, "Ready").get("status") != "True"
+        and not is_ready(tree)
     ]
-    images = {
-        each["image"] for key in ("initContainers", "containers") for each in _pod(workload).get(key, ())
-    }
+    spec = workload["spec"]["template"]["spec"]
+    images = {each["image"] for key in ("initContainers", "containers") for each in spec.get(key, ())}
     pods.sort(key=lambda pod: pod["metadata"].get("creationTimestamp", ""), reverse=True)
     for pod in pods[:1]:
         yield Unready(_name(workload), *why_not_ready(pod, images, trees))
         return
-    refusal = _condition(workload, "ReplicaFailure").get("message") or _last_warning(workload, trees)
+    refusal = conditions(workload).get("ReplicaFailure", {}).get("message") or _last_warning(workload, trees)
     yield Unready(_name(workload), refusal or f"{min(new, ready)} of {wanted} Pods are up to date and ready")
 
 
@@ -194,14 +188,5 @@ def _last_warning(about: Tree, trees: Sequence[Tree]) -> str:
     )
 
 
-def _condition(tree: Tree, kind: str) -> Tree:
-    return conditions(tree).get(kind, {})
-
-
-def _pod(workload: Tree) -> Tree:
-    spec: Tree = workload["spec"]["template"]["spec"]
-    return spec
-
-
 def _name(tree: Tree) -> str:
-    return f"{tree['kind']} {tree['metadata']['namespace']}/{tree['metadata']['name']}"
+    return f"{tree['kind']} {key_of(tree)}"

@@ -5,6 +5,7 @@ from typing import Any
 
 from peerd import __version__
 from peerd.derive.istiod_flags import installed_flags
+from peerd.explain.facts import dig
 from peerd.model.record import Record
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError
 from peerd.operate.plan.steps import Release
@@ -188,8 +189,8 @@ class _Plan:
         has_tag = bool(name) and "/" not in tag  # otherwise a colon comes before the registry's port
         image = {"repository": name, "tag": tag} if has_tag else {"repository": tagged, "tag": ""}
         # An upgrade keeps old values, and the digest of the last image would win over the new tag.
-        is_outdated = _has_digest(self._kept) and not _has_digest(self._wanted.values)
-        return image | {"digest": digest} if digest or is_outdated else image
+        kept, own = (dig(each, "peerd", "image", "digest") for each in (self._kept, self._wanted.values))
+        return image | {"digest": digest} if digest or (kept and not own) else image
 
     def peering(self) -> Release:
         """Return the release of the chart `peering`.
@@ -223,13 +224,6 @@ class _Plan:
         self.problems += _contradictions(f"values.{release}", own, fixed)
         defaults = with_defaults(self._kept.get(release, {}), defaults)
         return with_defaults(fixed, with_defaults(own, defaults))
-
-
-def _has_digest(values: Mapping[str, Any]) -> bool:
-    place: Any = values
-    for key in ("peerd", "image", "digest"):
-        place = place.get(key) if isinstance(place, Mapping) else None
-    return bool(place)
 
 
 def with_defaults(first: Mapping[str, Any], second: Mapping[str, Any]) -> Values:

@@ -33,15 +33,14 @@ from peerd.model.mesh import MeshConfig
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.model.versions import Version
-from peerd.operate.check.facts import container_argument, containers, variable
 from peerd.operate.check.istio_releases import version_of
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PEERDS, mode_of
+from peerd.operate.control_plane import PEERDS
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import with_defaults
 from peerd.operate.namespaces import OPTION, component_namespaces, peerd_namespaces
 from peerd.operate.times import seconds_of
-from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of, label
+from peerd.operate.trees import NAMESPACE, Tree, annotation, argument, key_of, label, variable
 
 DEFAULT_CLUSTER = "Kubernetes"
 PROXY_NETWORK = "ISTIO_META_NETWORK"
@@ -153,7 +152,11 @@ async def read_istio(cluster: Cluster) -> Istio:
     if network := (values.get("global") or {}).get("network"):
         variables[PROXY_NETWORK] = network
     home = await client.get(NAMESPACE, "", namespace) or {"metadata": {}}
-    config, labels = _mesh_config(cluster, mesh), home["metadata"].get("labels") or {}
+    labels = home["metadata"].get("labels") or {}
+    try:
+        config = as_istiod_reads(write_yaml([mesh]))
+    except ValueError as error:
+        raise NotDoneError(f"{cluster}: the mesh configuration: {error}") from error
     roots = (await client.get(CONFIG_MAP, namespace, ROOTS_CONFIG_MAP) or {}).get("metadata", {})
     writes = [
         roots.get("creationTimestamp"),
@@ -217,7 +220,7 @@ async def _istiods(cluster: Cluster) -> list[Tree]:
 
 async def _is_standalone(cluster: Cluster) -> bool:
     modes = [
-        mode_of(tree)
+        argument(tree, "--mode")
         for namespace in await peerd_namespaces(cluster)
         for tree in await cluster.client.list(DEPLOYMENT, namespace, labels=PEERDS)
     ]
@@ -237,11 +240,11 @@ async def _ztunnels(cluster: Cluster, istiods: list[Tree]) -> list[Tree]:
     ]
 
 
-def _mesh_config(cluster: Cluster, mesh: Tree) -> MeshConfig:
-    tree = {"metadata": {"name": "istio"}, "data": {"mesh": write_yaml([mesh])}}
-    parsed = parse_mesh(msgspec.convert(tree, ConfigMap))
+def as_istiod_reads(mesh: str) -> MeshConfig:
+    """Parse the text of a mesh configuration. Raises ValueError."""
+    parsed = parse_mesh(msgspec.convert({"metadata": {"name": "istio"}, "data": {"mesh": mesh}}, ConfigMap))
     if parsed.config is None:
-        raise NotDoneError(f"{cluster}: the mesh configuration: {parsed.diagnostics[0].message}")
+        raise ValueError(parsed.diagnostics[0].message)
     # Only the profile `ambient` of Istio's chart writes a rule. istiod has none of its own.
     rules = () if parsed.lacks_scope_rules else parsed.config.service_scope_configs
     return msgspec.structs.replace(parsed.config, service_scope_configs=rules)
@@ -281,11 +284,6 @@ async def read_ca(cluster: Cluster, namespace: str, name: str = "") -> Ca | None
         return Ca(secret, files, parse_bundle(files, Path(where), time.time()))
     except BundleError as error:
         raise NotDoneError(f"{cluster}: {error}") from error
-
-
-def argument(workload: Tree, option: str) -> str:
-    """Return the value of an *option* of the workload's first container, or ""."""
-    return container_argument(next(containers(workload)), option)
 
 
 def _revision(istiod: Tree) -> str:

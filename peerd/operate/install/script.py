@@ -8,9 +8,9 @@ from peerd import __version__
 from peerd.model import keys
 from peerd.operate.install import readiness
 from peerd.operate.install.guards import MANAGER, no_foreign_istio, same_cluster
-from peerd.operate.install.implied import GATEWAY_NAMESPACE
 from peerd.operate.install.install_file import GATEWAY_API, OLDER_GATEWAY_API, InstallFile
 from peerd.operate.install.releases import releases
+from peerd.operate.namespaces import GATEWAY_NAMESPACE
 from peerd.operate.plan import shell
 from peerd.operate.plan.steps import Release, Shell, Step, Upgrade
 from peerd.operate.plan.tools import GATEWAYS, Tools
@@ -48,8 +48,8 @@ def steps(wanted: InstallFile, tools: Tools, *, waits: bool = True) -> Iterator[
     for name, metadata in namespaces.items():
         tree = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, **metadata}}
         flags = f"--server-side --field-manager={MANAGER}{force} --filename - {shell.inline(tree)}"
-        yield _commands(
-            f"Namespace {name}", f"{tools.kubectl} apply {flags}", f"{tools.kubectl} diff {flags}"
+        yield Step(
+            f"Namespace {name}", [Shell(f"{tools.kubectl} apply {flags}", f"{tools.kubectl} diff {flags}")]
         )
     yield _gateway_api(wanted, tools)
     if wanted.keeps_key:
@@ -79,10 +79,6 @@ def _first_flags(wanted: InstallFile, release: Release, tools: Tools) -> str:
     )
 
 
-def _commands(title: str, commands: str, is_done: str) -> Step:
-    return Step(title, [Shell(commands, is_done)])
-
-
 def _gateway_api(wanted: InstallFile, tools: Tools) -> Step:
     commands = f"definitions={shlex.quote(wanted.gateway_api)}\n"
     if wanted.gateway_api == GATEWAY_API:
@@ -92,10 +88,9 @@ def _gateway_api(wanted: InstallFile, tools: Tools) -> Step:
             "esac\n"
         )
     exists = f"{tools.kubectl} get crd {GATEWAYS} >/dev/null 2>&1"
-    return _commands(
-        "The Gateway API's CustomResourceDefinitions, unless the cluster has them",
-        f'{commands}{exists} ||\n  {tools.kubectl} apply --server-side --filename "$definitions"\n',
-        exists,
+    commands += f'{exists} ||\n  {tools.kubectl} apply --server-side --filename "$definitions"\n'
+    return Step(
+        "The Gateway API's CustomResourceDefinitions, unless the cluster has them", [Shell(commands, exists)]
     )
 
 
@@ -103,13 +98,10 @@ def _certificates(wanted: InstallFile, tools: Tools) -> Step:
     exists = f"{tools.kubectl} get secret cacerts --namespace {wanted.namespace} >/dev/null 2>&1"
     unless = f"{exists} ||\n  "
     if not wanted.certificates:
-        return _commands("Look for the cluster's CA", f"{unless}echo '{NO_CA}' >&2\n", "true")
-    return _commands(
-        "The cluster's CA, unless the Secret cacerts exists",
-        f"{unless}{tools.kubectl} create secret generic cacerts --namespace {wanted.namespace}"
-        f" --from-file={shlex.quote(wanted.certificates)}\n",
-        exists,
-    )
+        return Step("Look for the cluster's CA", [Shell(f"{unless}echo '{NO_CA}' >&2\n", "true")])
+    create = f"{tools.kubectl} create secret generic cacerts --namespace {wanted.namespace}"
+    commands = f"{unless}{create} --from-file={shlex.quote(wanted.certificates)}\n"
+    return Step("The cluster's CA, unless the Secret cacerts exists", [Shell(commands, exists)])
 
 
 def chart(wanted: InstallFile, release: Release) -> str:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_network
 
+from peerd.explain.facts import dig
 from peerd.model import balancers
 from peerd.model.generated import FIELD_MANAGER
 from peerd.operate.install.releases import Values
@@ -10,7 +11,7 @@ from peerd.operate.join import choices, values
 from peerd.operate.join.choices import INTERNAL, NODE_PORTS, OFF
 from peerd.operate.join.live import Live
 from peerd.operate.join.site import Plan, Site
-from peerd.operate.join.values import BALANCER_CLASS, SERVICE_ANNOTATIONS, map_at, value_at, with_value
+from peerd.operate.join.values import BALANCER_CLASS, SERVICE_ANNOTATIONS, map_at, with_value
 from peerd.operate.trees import Tree
 
 _RANGES = (*values.SERVICE_SPEC, "loadBalancerSourceRanges")
@@ -19,12 +20,12 @@ SOURCE_RANGES = "the source ranges"
 
 
 def has_gateway(state: Values) -> bool:
-    return value_at(state, (*values.GATEWAY, "create")) is True
+    return dig(state, *values.GATEWAY, "create") is True
 
 
 def source_ranges(state: Values) -> list[str]:
     """Return the ranges that the load balancer admits, or none if it admits a whole IP family."""
-    listed = value_at(state, _RANGES) or map_at(state, SERVICE_ANNOTATIONS).get(balancers.SOURCE_RANGES) or ()
+    listed = dig(state, *_RANGES) or map_at(state, SERVICE_ANNOTATIONS).get(balancers.SOURCE_RANGES) or ()
     items = listed if isinstance(listed, list | tuple) else str(listed).split(",")
     ranges = [str(each).strip() for each in items]
     return [] if any(_covers(ranges, whole) for whole in ("0.0.0.0/0", "::/0")) else ranges
@@ -68,10 +69,7 @@ def _widenings(before: Values, after: Values, flags: Mapping[str, str]) -> Itera
             if choices.becomes_internet_facing(before, after):
                 yield "gets the scheme internet-facing"
         yield from (f"loses {each}" for each in _lost_limits(old, new))
-        if (balancer_class := value_at(before, BALANCER_CLASS)) not in {
-            None,
-            value_at(after, BALANCER_CLASS),
-        }:
+        if (balancer_class := dig(before, *BALANCER_CLASS)) not in {None, dig(after, *BALANCER_CLASS)}:
             yield f"loses loadBalancerClass: {balancer_class}"
         if ranges := source_ranges(before):
             if not source_ranges(after):
@@ -117,13 +115,13 @@ def _now_and_then(site: Site, live: Live, after: Values) -> tuple[Values, Values
     of_gateway = map_at(live.gateway or {}, ("spec", "infrastructure", "annotations"))
     for path, value in _of_service(live.service).items():
         now = with_value(now, path, value)
-        is_foreign = value_at(live.values, path) is None and not _is_peerds(live.service, path[-1])
+        is_foreign = dig(live.values, *path) is None and not _is_peerds(live.service, path[-1])
         stays = path[-1] in of_gateway or (is_foreign and not site.journal.old_service)
-        if stays and value_at(after, path) is None:
+        if stays and dig(after, *path) is None:
             then = with_value(then, path, value)
     # Helm leaves a type alone that somebody has chosen on the Gateway.
-    if live.values and _type(live.values) == _type(after) and not value_at(after, choices.TYPE_PATH):
-        then = with_value(then, choices.TYPE_PATH, value_at(now, choices.TYPE_PATH))
+    if live.values and _type(live.values) == _type(after) and not dig(after, *choices.TYPE_PATH):
+        then = with_value(then, choices.TYPE_PATH, dig(now, *choices.TYPE_PATH))
     if balancers.is_private_by_default(live.service):
         annotations = map_at(then, SERVICE_ANNOTATIONS)
         added = balancers.default_annotations(annotations, map_at(then, values.SERVICE_SPEC))

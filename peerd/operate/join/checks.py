@@ -10,17 +10,16 @@ from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, READY_TOO_EARLY, as
 from peerd.model.mode import RunMode, refusal_of_removed
 from peerd.model.versions import dotted
 from peerd.operate.card_links import how_to_allow
-from peerd.operate.check.facts import variable
 from peerd.operate.check.istio_releases import advice, support_warnings, version_of
 from peerd.operate.install import versions
-from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
+from peerd.operate.install.running_istio import DEFAULT_CLUSTER
 from peerd.operate.join import families, istiod, mesh_settings, roots, sidecars
 from peerd.operate.join.images import other_chart_version
 from peerd.operate.join.ingresses import unlabelled_ingresses
 from peerd.operate.join.replacement import global_services
 from peerd.operate.join.site import CardPeer, Other, Plan, Site, manager_of
 from peerd.operate.oldest_release import refusal_of_older
-from peerd.operate.trees import Tree, key_of
+from peerd.operate.trees import argument, key_of, variable
 
 _NAME_LENGTH = 40  # of a suggested name, which becomes part of other names
 
@@ -29,7 +28,7 @@ def findings(site: Site) -> Iterator[str]:
     """Describe what is installed."""
     istio = site.istio
     yield (
-        f"istiod {_version(istio.istiods[0]) or '(unknown version)'} in {istio.namespace}, revision"
+        f"istiod {dotted(version_of(istio.istiods[0])) or '(unknown version)'} in {istio.namespace}, revision"
         f" {istio.revision or 'default'}, installed by {manager_of(istio.istiods[0]) or 'hand'}"
     )
     yield f"cluster {istio.cluster}, network {istio.network or '(none)'}, trust domain {istio.trust_domain}"
@@ -37,10 +36,6 @@ def findings(site: Site) -> Iterator[str]:
     yield f"root {', '.join(roots.own_roots(site))}, from {source}"
     if remotes := sorted(site.remote_clusters):
         yield f"remote secrets for {', '.join(remotes)}; Istio's own east-west gateway stays as it is"
-
-
-def _version(workload: Tree) -> str:
-    return dotted(version_of(workload))
 
 
 async def istio_faults(site: Site) -> list[str]:
@@ -77,7 +72,7 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
     for site in sites:
         if too_old := refusal_of_older(other_chart_version(site)):
             plan.refuse(site, too_old)
-        if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
+        if site.peerd and (mode := argument(site.peerd, "--mode") or RunMode.STANDALONE) != RunMode.ADDON:
             advice = f"peerd runs there in mode {mode}; link it with `peerd multicluster link`"
             plan.refuse(site, refusal_of_removed(mode) or advice)
     for site, other in combinations(sites, 2):
@@ -98,7 +93,7 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
 def _check(plan: Plan, site: Site) -> None:
     istio = site.istio
     for tree in (*istio.istiods, *istio.ztunnels):
-        if not (version := _version(tree)):
+        if not (version := dotted(version_of(tree))):
             plan.notes.append(
                 f"{site}: the image of {key_of(tree)} has no version, and no label names one;"
                 " check that it is supported"

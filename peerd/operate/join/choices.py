@@ -4,10 +4,11 @@ import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from peerd.explain.facts import dig
 from peerd.model import balancers
 from peerd.model.keys import LOCAL_HOP
 from peerd.operate.install.releases import Values
-from peerd.operate.join.values import GATEWAY, SERVICE_ANNOTATIONS, SERVICE_SPEC, map_at, value_at, with_value
+from peerd.operate.join.values import GATEWAY, SERVICE_ANNOTATIONS, SERVICE_SPEC, map_at, with_value
 
 ON, OFF, ASKED = "on", "off", "asked"
 
@@ -42,7 +43,7 @@ class Choice:
 
 def _switch(values: Values, path: tuple[str, ...]) -> str:
     """YAML reads `on` and `off` as booleans."""
-    text = str(value_at(values, path)).lower()
+    text = str(dig(values, *path)).lower()
     return {"true": ON, "false": OFF, "none": ""}.get(text, text)
 
 
@@ -86,9 +87,9 @@ def without_public_scheme(values: Values) -> Values:
 
 def service_type(values: Values) -> str:
     """Return the type of the gateway's Service in lower case, or "" if the values name none."""
-    types = value_at(values, TYPES_PATH)
+    types = dig(values, *TYPES_PATH)
     first = types[0] if types and isinstance(types, list) else ""
-    return str(value_at(values, TYPE_PATH) or first).lower()
+    return str(dig(values, *TYPE_PATH) or first).lower()
 
 
 def _read_node_ports(values: Values) -> str:

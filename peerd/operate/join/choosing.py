@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
+from peerd.explain.facts import dig
 from peerd.kube.resources import GATEWAY
 from peerd.model.keys import LOCAL_HOP, SERVICE_TYPE
 from peerd.operate.install.releases import Values
@@ -42,7 +43,7 @@ def choose(plan: Plan, installed: Mapping[Site, Live]) -> None:
                 former,
             }:
                 journal.choices.pop(choice.name, None)
-        # The values have this choice now. Release 0.6.0 wrote no scheme for it; only the flag may add one.
+        # The values have this choice now. Stored ones may lack its scheme; only the flag may add one.
         if journal.installed and journal.choices.get(INTERNAL.name) == OFF:
             del journal.choices[INTERNAL.name]
         journal.choices |= asked(site)
@@ -123,7 +124,7 @@ def corrections(site: Site, live: Live, after: Values, changing: Mapping[Choice,
     """Helm does not undo a change by hand to a custom resource, such as the Gateway."""
     annotations = {}
     if HOP in changing:
-        annotations[LOCAL_HOP.name] = values.value_at(after, choices.HOP_PATH)
+        annotations[LOCAL_HOP.name] = dig(after, *choices.HOP_PATH)
     if NODE_PORTS in changing:
         annotations[SERVICE_TYPE.name] = choices.service_type(after) or "loadbalancer"
     if not (live.gateway and annotations):

@@ -50,7 +50,7 @@ async def _of_gateway(other: Other) -> set[str]:
     """Return the families that a gateway has or will get, or none if they are not known."""
     if isinstance(other, CardPeer):
         return _of_addresses((each.type, each.value) for each in other.card.gateway.addresses)
-    if _OF_AWS in values.map_at(_values(other), values.SERVICE_ANNOTATIONS):
+    if _OF_AWS in values.map_at(values.wanted(other), values.SERVICE_ANNOTATIONS):
         return set()
     if asked := _asked(other):
         return asked
@@ -68,13 +68,8 @@ def _of_addresses(addresses: Iterable[tuple[str, str]]) -> set[str]:
 
 def _asked(site: Site) -> set[str]:
     """Return the families that `--values` asks for."""
-    spec = values.map_at(_values(site), values.SERVICE_SPEC)
+    spec = values.map_at(values.wanted(site), values.SERVICE_SPEC)
     if spec.get("ipFamilyPolicy") in ("PreferDualStack", "RequireDualStack"):
         return set(site.istio.families)
     listed = spec.get("ipFamilies")
     return set(map(str, listed)) if isinstance(listed, list) else set()
-
-
-def _values(site: Site) -> dict[str, object]:
-    given = values.given(site)
-    return site.journal.values if given is None else given

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from functools import partial
 
+from peerd.explain.facts import dig
 from peerd.kube.resources import SERVICE
 from peerd.model import balancers
 from peerd.operate.install.releases import Values
@@ -66,7 +67,7 @@ def check_class(plan: Plan, site: Site, live: Live, after: Values) -> None:
     if spec.get("type") != "LoadBalancer" or _kind(after) not in {_INTERNAL, _ORDINARY}:
         return
     path = values.BALANCER_CLASS
-    if values.value_at(after, path) not in {values.value_at(live.values, path), spec.get(path[-1])}:
+    if dig(after, *path) not in {dig(live.values, *path), spec.get(path[-1])}:
         plan.refuse(
             site,
             f"{'.'.join(path)}: Kubernetes cannot change the class of a load balancer; keep it, or first"

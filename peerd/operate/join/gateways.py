@@ -4,6 +4,7 @@ import json
 import shlex
 from collections.abc import Sequence
 
+from peerd.explain.facts import dig
 from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import CONFIG_MAP, GATEWAY, SERVICE
 from peerd.model.documents import UnreadableFileError, read_settings
@@ -13,16 +14,15 @@ from peerd.model.printable import some
 from peerd.operate.apply import owner_of
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import Values, releases
-from peerd.operate.install.running_istio import argument
 from peerd.operate.join import access, linking
 from peerd.operate.join.choices import INTERNAL, without_internal_marks
 from peerd.operate.join.live import Live
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import GATEWAY as GATEWAY_VALUES
-from peerd.operate.join.values import given, map_at, value_at, with_value
+from peerd.operate.join.values import given, map_at, with_value
 from peerd.operate.namespaces import GATEWAY_NAMESPACE
 from peerd.operate.plan.tools import GATEWAYS, Tools, ask
-from peerd.operate.trees import Tree, key_of
+from peerd.operate.trees import Tree, arguments, key_of
 
 _GUIDE = "docs/platform/link.md#gateways-in-istio-eastwest"
 _BY_HAND = f"change its parameters, or remove it ({_GUIDE})"
@@ -65,7 +65,7 @@ def check_install(preflight: Preflight, tools: Tools) -> None:
     if preflight.problems or not access.limits_lacking(_OPEN_SERVICE, after):
         return
     query = f"get services --all-namespaces --selector {GATEWAY_NAME},{GENERATED_LABEL} --output json"
-    listed = value_at(after, ("peerd", "gateways", "namespaces")) or ()
+    listed = dig(after, "peerd", "gateways", "namespaces") or ()
     lacking = {
         key_of(service): access.limits_lacking(service, after)
         for service in json.loads(ask(f"{tools.kubectl} {query}"))["items"]
@@ -81,14 +81,14 @@ def _stays_open(gateway: str, lacking: Sequence[str]) -> str:
 
 
 def _name_in(state: Values) -> str:
-    return str(value_at(state, (*GATEWAY_VALUES, "name")) or EAST_WEST_CLASS)
+    return str(dig(state, *GATEWAY_VALUES, "name") or EAST_WEST_CLASS)
 
 
 async def _other_gateways(site: Site, live: Live) -> list[Tree]:
     """Return peerd's gateways besides that of the release. A tenant's Gateway must not stop the command."""
     if not site.peerd:
         return []
-    listed = argument(site.peerd, "--gateway-namespaces").split(",")
+    listed = arguments(site.peerd, "--gateway-namespaces")
     namespaces = {*linking.trusted_namespaces(site), *listed, GATEWAY_NAMESPACE}
     return [
         tree

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from peerd import __version__
+from peerd.explain.facts import dig
 from peerd.files import read_file, text_of
 from peerd.model.documents import UnreadableFileError, read_yaml
 from peerd.model.record import Record
@@ -11,7 +12,6 @@ from peerd.operate.apply import owner_of
 from peerd.operate.errors import NotDoneError
 from peerd.operate.join.chart_objects import move_into_chart
 from peerd.operate.join.site import Plan, Site
-from peerd.operate.join.values import value_at
 from peerd.operate.join.values_files import FORMATS, values_files
 from peerd.operate.plan import gitops, shell
 from peerd.operate.plan.files import File
@@ -71,8 +71,8 @@ def _place_of_applications(site: Site, last_file: bytes) -> gitops.ArgoPlace:
     """
     if applications := _objects(last_file, "Application"):
         return gitops.ArgoPlace(
-            str(value_at(applications[0], ("metadata", "namespace")) or ""),
-            str(value_at(applications[0], ("spec", "project")) or gitops.DEFAULT_PLACE.project),
+            str(dig(applications[0], "metadata", "namespace") or ""),
+            str(dig(applications[0], "spec", "project") or gitops.DEFAULT_PLACE.project),
         )
     if b"kind: Application" in last_file:  # it is no valid YAML, as in a merge conflict
         had_default = b"namespace: argocd" in last_file
@@ -108,7 +108,7 @@ def _is_generated(raw: bytes) -> bool:
 
 
 def _names(raw: bytes, kind: str) -> set[str]:
-    return {str(value_at(tree, ("metadata", "name"))) for tree in _objects(raw, kind)}
+    return {str(dig(tree, "metadata", "name")) for tree in _objects(raw, kind)}
 
 
 def _objects(raw: bytes, kind: str) -> list[Tree]:
@@ -116,4 +116,4 @@ def _objects(raw: bytes, kind: str) -> list[Tree]:
         trees = read_yaml(raw, strict=False)
     except UnreadableFileError:
         return []
-    return [tree for tree in trees if value_at(tree, ("kind",)) == kind]
+    return [tree for tree in trees if dig(tree, "kind") == kind]

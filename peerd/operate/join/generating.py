@@ -13,8 +13,7 @@ from peerd.identity.ca_bundle import TLS_SECRET
 from peerd.identity.pem import write_certificates
 from peerd.kube.resources import GATEWAY, OPERATOR_CA, ROOTS_KEY
 from peerd.model.keys import ISSUER
-from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NotDoneError
+from peerd.operate.errors import CommandError
 from peerd.operate.join import (
     card_peers,
     families,
@@ -117,7 +116,7 @@ async def _try_link(plan: Plan, site: Site, other: Other, unready: set[str]) -> 
             return f"finish the other steps in {end}"
     try:
         await _plan_link(plan, site, other)
-    except (NotDoneError, PageError) as error:
+    except CommandError as error:
         return f"give peerd two minutes to learn new roots and addresses. If this stays, solve it: {error}"
     return ""
 

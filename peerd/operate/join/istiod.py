@@ -8,13 +8,12 @@ import msgspec
 from peerd.derive.istiod_flags import NEEDED_FLAGS, Flag, flag_problem
 from peerd.model.documents import write_yaml
 from peerd.model.kube.core import DeployedContainer
-from peerd.operate.check.facts import containers, variable
 from peerd.operate.install.running_istio import PROXY_NETWORK
 from peerd.operate.join.journal import NAME
 from peerd.operate.join.replacement import a_sidecar
 from peerd.operate.join.site import NO_EFFECT, PROXY_CONFIG, Plan, Site, keeps_changes, manager_of
 from peerd.operate.plan.steps import Write, delete
-from peerd.operate.trees import Tree, key_of
+from peerd.operate.trees import Tree, containers, key_of, variable
 
 MULTI_NETWORK, INGRESS = "AMBIENT_ENABLE_MULTI_NETWORK", "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS"
 AMBIENT = Flag("PILOT_ENABLE_AMBIENT", needed=True, default=False)
@@ -68,7 +67,7 @@ def plan_values(plan: Plan, site: Site) -> Flags:
 
 def wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
     """Return the flags that an istiod needs, and why we cannot set them."""
-    container = msgspec.convert(next(containers(tree)), DeployedContainer)
+    container = msgspec.convert(containers(tree)[0], DeployedContainer)
     wrong: dict[str, str | None] = {}
     for flag in (*NEEDED_FLAGS, *([] if site.istio.ztunnels else [AMBIENT])):
         problem, is_known = flag_problem(container, flag)

@@ -8,6 +8,7 @@ from uuid import uuid4
 import msgspec
 
 from peerd.addon.mirror_server.secret import LABELS
+from peerd.explain.facts import dig
 from peerd.gateway import parameters
 from peerd.gateway.manifests import Installation, ParameterError, merge, workloads
 from peerd.kube.base import ApiError
@@ -30,7 +31,7 @@ from peerd.model.mirror_secret import mirror_secret
 from peerd.operate.install.releases import Values
 from peerd.operate.join.site import Site
 from peerd.operate.join.values import GATEWAY as GATEWAY_VALUES
-from peerd.operate.join.values import map_at, value_at
+from peerd.operate.join.values import map_at
 from peerd.operate.plan.executor import REFUSAL
 from peerd.operate.trees import Tree, key_of
 
@@ -102,14 +103,14 @@ class _Trial:
             cluster_id=site.istio.cluster,
             trust_domain=site.istio.trust_domain,
             system_namespace=site.istio.namespace,
-            size=str(value_at(values, ("peerd", "size")) or "small"),
+            size=str(dig(values, "peerd", "size") or "small"),
         )
         try:
             given = parameters.read(data, any_field=settings.get("gateway-parameters") == "any")
             objects = workloads(gateway, given, installation)
         except ParameterError as error:
             text = str(error)
-            if not value_at(values, (*GATEWAY_VALUES, "deployment", "spec", "template")):
+            if not dig(values, *GATEWAY_VALUES, "deployment", "spec", "template"):
                 # The chart takes the fields of the Pod, and the number of replicas, right below `deployment`.
                 text = re.sub(r"deployment\.spec\.(template\.spec\.|(?=replicas))", "deployment.", text)
             self.refusals.append(f"--values: peering.eastwest: peerd cannot run this gateway: {text}")

@@ -6,11 +6,9 @@ from functools import partial
 from itertools import permutations
 
 from peerd.kube.resources import GATEWAY, SECRET
-from peerd.operate.check.facts import container_argument, containers
 from peerd.operate.clusters import Cluster, access_options, peerd_command
-from peerd.operate.control_plane import PageError
 from peerd.operate.drain import served_only_by
-from peerd.operate.errors import NotDoneError
+from peerd.operate.errors import CommandError, NotDoneError
 from peerd.operate.install.running_istio import NoIstiodError, StandaloneError
 from peerd.operate.join import (
     istiod,
@@ -28,6 +26,7 @@ from peerd.operate.join.journal import NAME
 from peerd.operate.join.site import NO_EFFECT, Options, Plan, Site, manager_of, read_site
 from peerd.operate.links import Link, read_side
 from peerd.operate.plan.steps import Action, Write, delete
+from peerd.operate.trees import argument
 
 _FROM_GIT = "for Git, see docs/platform/replace-a-cluster.md"
 TAKE_OUT = "docs/platform/standalone.md#take-a-cluster-out"
@@ -120,8 +119,7 @@ def _former_name(plan: Plan, site: Site, joined: Sequence[Site]) -> str:
 
 def _likely_name(site: Site) -> str:
     """Return the name of a cluster without a journal: that in its peerd's arguments, or else its context."""
-    told = (container_argument(each, "--cluster-id") for each in containers(site.peerd)) if site.peerd else ()
-    return next(filter(None, told), str(site))
+    return argument(site.peerd, "--cluster-id") or str(site)
 
 
 async def _note_leftovers(plan: Plan, site: Site, deleted: set[str], ending: set[str] | None) -> None:
@@ -134,7 +132,7 @@ async def _note_leftovers(plan: Plan, site: Site, deleted: set[str], ending: set
         )
     links: Sequence[Link] = await linking.read_all_links(site)
     if ending and not all(link.cluster for link in links):
-        with suppress(NotDoneError, PageError):  # only peerd knows where such a link leads
+        with suppress(CommandError):  # only peerd knows where such a link leads
             links = (await read_side(site.cluster)).links
     plan.leftovers += (
         f"{site}: the link to {link.cluster or 'an unknown cluster'} STAYS; remove Gateway {link} where it"
@@ -189,7 +187,7 @@ async def _plan_unlinking(plan: Plan, site: Site, links: Sequence[Link], served:
     ending = {link.cluster for link in links} - served
     try:
         names = await replacement.names_of(site) if ending else []
-    except (NotDoneError, PageError) as error:
+    except CommandError as error:
         plan.notes.append(f"{site}: the Services that run only in other clusters cannot be listed: {error}")
         names = []
     for link in links:

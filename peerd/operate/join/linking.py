@@ -5,16 +5,15 @@ import time
 from collections.abc import Sequence
 from functools import partial
 
+from peerd.explain.facts import dig
 from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import GATEWAY, ROOTS_KEY
 from peerd.model import keys
 from peerd.model.kube.gateway import REMOTE_CLASS
 from peerd.model.wording import awaits_link_back
 from peerd.operate import link, pins
-from peerd.operate.control_plane import PageError
 from peerd.operate.describe import describe
-from peerd.operate.errors import NotDoneError
-from peerd.operate.install.running_istio import argument
+from peerd.operate.errors import CommandError, NotDoneError
 from peerd.operate.join import families, one_way_links, values
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.link_moves import finish_move
@@ -23,7 +22,7 @@ from peerd.operate.namespaces import GATEWAY_NAMESPACE
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Action, Later, Wait, Write
-from peerd.operate.trees import label
+from peerd.operate.trees import arguments, label
 from peerd.publish import link_manifests
 from peerd.transport.tls import public_key_sha256
 
@@ -32,12 +31,11 @@ _TRUSTED = ("peerd", "gateways", "trustedNamespaces")
 
 def trusted_namespaces(site: Site) -> set[str]:
     """Return the namespaces in which a link has an effect, before or after this run."""
-    running = argument(site.peerd, "--trusted-gateway-namespaces") if site.peerd else ""
-    given = values.given(site)
-    listed = values.value_at(site.journal.values if given is None else given, _TRUSTED)
+    running = arguments(site.peerd, "--trusted-gateway-namespaces")
+    listed = dig(values.wanted(site), *_TRUSTED)
     if not isinstance(listed, list):
         listed = [] if site.peerd else [GATEWAY_NAMESPACE]
-    return {site.istio.namespace, *running.split(","), *map(str, listed)} - {""}
+    return {site.istio.namespace, *running, *map(str, listed)} - {""}
 
 
 async def read_links(site: Site) -> list[Link]:
@@ -64,7 +62,7 @@ async def _running_issuer(site: Site) -> str:
     """Return the CA of the certificate of a cluster's peerd, or "" if none says so."""
     try:
         chain = (await read_overview(site.cluster)).certificates.chain
-    except (NotDoneError, PageError):
+    except CommandError:
         return ""
     return chain[0].key_sha256 if chain else ""
 
@@ -170,7 +168,7 @@ async def make_link(site: Site, other: Other) -> list[Action]:
         """
         try:
             planned.append(await read_link(site, other))
-        except (NotDoneError, PageError) as error:
+        except CommandError as error:
             return str(error)
         return ""
 

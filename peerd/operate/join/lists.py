@@ -7,11 +7,11 @@ from peerd.kube.resources import SERVICE, SERVICE_ENTRY
 from peerd.model.audience import EVERYBODY
 from peerd.model.key_values import split_list
 from peerd.model.keys import EXPORT_TO, IMPORTERS, LINKED_FROM
+from peerd.model.printable import some
 from peerd.operate import importers
 from peerd.operate.apply import owner_of, owner_of_annotation
-from peerd.operate.install.running_istio import argument
 from peerd.operate.join.site import Plan, Site
-from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of
+from peerd.operate.trees import NAMESPACE, Tree, annotation, arguments, key_of
 
 _SHOWN = 10
 _LISTS = IMPORTERS, LINKED_FROM
@@ -52,7 +52,7 @@ async def plan_removal(plan: Plan, site: Site, gone: Set[str]) -> None:
         title = "Remove " + ", and ".join(f"{names} from {where}" for names, where in names_by_key)
         effect = f"those from {names_by_key[0][0]} FAIL wherever only listed clusters may call"
         plan.add(site, title, effect, importers.write(site.cluster, namespace, edits))
-    allowed = argument(site.peerd, "--linking-allow") if site.peerd else ""
+    allowed = ",".join(arguments(site.peerd, "--linking-allow"))
     if names := ", ".join(sorted(gone & _clusters(allowed))):
         plan.notes.append(f"{site}: {names} MAY LINK AGAIN; remove that from peerd's setting linking-allow")
     exports = [
@@ -62,8 +62,7 @@ async def plan_removal(plan: Plan, site: Site, gone: Set[str]) -> None:
         if gone & _clusters(annotation(tree, EXPORT_TO.name))
     ]
     if exports:
-        more = f" and {len(exports) - _SHOWN} more" if len(exports) > _SHOWN else ""
         plan.notes.append(
             f"{site}: remove {', '.join(sorted(gone))} from the annotation {EXPORT_TO} of"
-            f" {', '.join(exports[:_SHOWN])}{more}, or the next cluster of that name may call them"
+            f" {some(exports, most=_SHOWN)}, or the next cluster of that name may call them"
         )

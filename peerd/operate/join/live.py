@@ -2,16 +2,16 @@
 
 import asyncio
 
+from peerd.explain.facts import dig
 from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import CONFIG_MAP, DEFAULTS_CONFIG_MAP, GATEWAY, SERVICE
 from peerd.model.keys import LOCAL_HOP
 from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.model.record import Record
 from peerd.operate.install.releases import Values
-from peerd.operate.install.running_istio import argument
 from peerd.operate.join import choices, values
 from peerd.operate.join.site import Site
-from peerd.operate.trees import Tree, annotation
+from peerd.operate.trees import Tree, annotation, argument
 
 
 class Live(Record, frozen=True):
@@ -35,7 +35,7 @@ async def read_objects(site: Site, given: Values) -> Live:
     This needs no helm. Where an object is missing, the values *given* count.
     """
     client, namespace = site.cluster.client, site.istio.namespace
-    name = values.value_at(given, (*values.GATEWAY, "name")) or EAST_WEST_CLASS
+    name = dig(given, *values.GATEWAY, "name") or EAST_WEST_CLASS
     gateways = await client.list(GATEWAY, namespace, empty_on={NOT_FOUND})
     ours = (tree for tree in gateways if tree["spec"]["gatewayClassName"] == EAST_WEST_CLASS)
     gateway = min(ours, key=lambda tree: tree["metadata"]["name"] != name, default=None)
@@ -57,5 +57,5 @@ async def read_objects(site: Site, given: Values) -> Live:
 async def _names_at_first_start(site: Site) -> str:
     """Return `asked` if peerd has taken that default, and otherwise ""."""
     record = await site.cluster.client.get(CONFIG_MAP, site.istio.namespace, DEFAULTS_CONFIG_MAP) or {}
-    is_asked = values.value_at(record, ("data", choices.GLOBAL_NAMES.name)) == choices.ASKED
+    is_asked = dig(record, "data", choices.GLOBAL_NAMES.name) == choices.ASKED
     return choices.ASKED if is_asked else ""

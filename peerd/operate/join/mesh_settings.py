@@ -9,12 +9,10 @@ from peerd.kube.resources import ROOTS_CONFIG_MAP
 from peerd.model.keys import ISTIO_GLOBAL
 from peerd.model.kube.meta import LabelSelector
 from peerd.model.mesh import ScopeRule
-from peerd.operate.check.facts import containers, variable
-from peerd.operate.install.running_istio import argument
 from peerd.operate.join.reach import variables_of
 from peerd.operate.join.scope_rules import as_values
 from peerd.operate.join.site import Plan, Site, manager_of
-from peerd.operate.trees import Tree, key_of
+from peerd.operate.trees import Tree, argument, containers, key_of, variable
 
 _BAGGAGE = "AMBIENT_ENABLE_BAGGAGE"
 _LABEL = {ISTIO_GLOBAL: "true"}
@@ -25,7 +23,7 @@ _MESH_FILE = "/etc/istio/config/mesh"
 async def check(plan: Plan, site: Site) -> None:
     """Refuse a new cluster whose settings break calls. A joined one gets notes, so that upgrades go on."""
     serving = site.istio.istiods[0]
-    variables = await variables_of(site, next(containers(serving)))
+    variables = await variables_of(site, containers(serving)[0])
     notes = [*_not_followed(site)]
     for obstacle in _obstacles(site, variables):
         if site.peerd:
@@ -34,7 +32,7 @@ async def check(plan: Plan, site: Site) -> None:
             plan.refuse(site, obstacle)
     is_first_run = not (site.peerd and site.journal_version)
     rules = site.istio.mesh.service_scope_configs
-    if rules and not sharing_rules(rules):  # the manual of 0.7.0 led to this
+    if rules and not sharing_rules(rules):
         notes.append(
             f"the label {SHARING_LABEL} SHARES NOTHING, because the rules for takeovers have"
             f" replaced Istio's own rule. Add {_with_usual_rule(site)}"
@@ -91,7 +89,7 @@ def _mesh_volume(deployment: Tree) -> Tree | None:
     file = "/" + (argument(deployment, "--meshConfig") or _MESH_FILE).removeprefix("./").lstrip("/")
     names = {
         mount["name"]
-        for mount in next(containers(deployment)).get("volumeMounts") or ()
+        for mount in containers(deployment)[0].get("volumeMounts") or ()
         if mount["mountPath"].rstrip("/") in {file, file.rpartition("/")[0]}
     }
     volumes = deployment["spec"]["template"]["spec"].get("volumes") or ()

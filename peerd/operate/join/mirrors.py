@@ -7,9 +7,10 @@ from collections.abc import Collection, Sequence
 from functools import partial
 
 from peerd.kube.resources import DEPLOYMENT, SECRET
+from peerd.model.key_values import split_list
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
 from peerd.model.wording import awaits_link_back
-from peerd.operate.control_plane import PEERDS, PageError, running_replicas
+from peerd.operate.control_plane import PEERDS, PageError
 from peerd.operate.join.linking import read_links
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, revision_of
 from peerd.operate.links import problem_of
@@ -21,7 +22,7 @@ _ALL = "*"
 
 
 async def read_view(site: Site) -> MirrorsView:
-    return await MIRRORS.read(site.cluster, (await running_replicas(site.cluster))[0])
+    return await MIRRORS.read(site.cluster)
 
 
 async def _secrets(site: Site) -> list[Tree]:
@@ -30,7 +31,7 @@ async def _secrets(site: Site) -> list[Tree]:
 
 
 def _second_ids(secret: Tree) -> set[str]:
-    return {name.strip() for name in annotation(secret, SECOND_IDS).split(",")} - {""}
+    return set(split_list(annotation(secret, SECOND_IDS)))
 
 
 def in_use(site: Site, peers: Collection[str]) -> set[str]:

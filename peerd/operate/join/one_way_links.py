@@ -1,6 +1,6 @@
 """The part of `join` that concerns clusters which link to a named one without a link back."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 
 from peerd.model.audience import KnownCluster
@@ -31,11 +31,11 @@ async def plan_upgrade(plan: Plan, upgraded: Sequence[Site], sites: Sequence[Sit
             continue
         names = ", ".join(side.name for side in kept)
         title = f"Keep the one-way link from {names}: the new peerd admits only the clusters that it knows"
-        plan.add(site, title, NO_EFFECT, Later(partial(_admit, here[0].called, callers), like=like))
+        plan.add(site, title, NO_EFFECT, Later(partial(_edit, here[0].called, callers), like=like))
 
 
-async def _admit(side: Side, callers: Sequence[KnownCluster]) -> list[Action]:
-    edit = await linked_from.edit(side, add=callers)
+async def _edit(side: Side, add: Sequence[KnownCluster] = (), remove: Collection[str] = ()) -> list[Action]:
+    edit = await linked_from.edit(side, add=add, remove=remove)
     return [] if edit is None else [edit.write()]
 
 
@@ -45,5 +45,4 @@ async def end_strangers(site: Site) -> list[Action]:
     strangers = {each.cluster for each in side.overview.linked_from or ()} - site.journal.peers.keys()
     if not strangers or linked_from.is_written(await linked_from.system_namespace(side)):
         return []
-    edit = await linked_from.edit(side, remove=strangers)
-    return [] if edit is None else [edit.write()]
+    return await _edit(side, remove=strangers)

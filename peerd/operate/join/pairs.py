@@ -9,10 +9,10 @@ from collections.abc import Mapping, Sequence
 from itertools import permutations
 
 from peerd.model.printable import some
-from peerd.operate.check.facts import containers
 from peerd.operate.clusters import peerd_command
 from peerd.operate.join import choosing, linking
 from peerd.operate.join.site import Other, Plan, Site
+from peerd.operate.trees import containers
 
 Pair = tuple[Site, Site]
 """The cluster that has a link, and the cluster to which it leads."""
@@ -98,9 +98,7 @@ def _note_unlinked(plan: Plan, sites: Sequence[Site], unlinked: set[Pair], fix: 
 def unlinked_in_files(plan: Plan, sites: Sequence[Site], links: Links) -> set[Pair]:
     """Return the pairs that the files of --generate leave unlinked, because an upgrade adds no link."""
     options = sites[0].options
-    running = {
-        site: next(containers(site.peerd), {}).get("image") for site in sites if site.peerd and links[site]
-    }
+    running = {site: containers(site.peerd)[0].get("image") for site in sites if site.peerd and links[site]}
     is_upgrade = any(image not in {None, options.image} for image in running.values())
     if options.link_joined or (options.link_joined is None and not is_upgrade):
         return set()

@@ -4,15 +4,13 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.model import forms
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import Mesh
 from peerd.operate.check.istio_releases import image_of
 from peerd.operate.clusters import Cluster, access_options
-from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NotDoneError, with_context
+from peerd.operate.errors import CLUSTER_ERRORS, with_context
 from peerd.operate.join import checks, istiod
 from peerd.operate.join.ingresses import unlabelled_ingresses
 from peerd.operate.join.later_objects import BALANCER_QUOTA
@@ -20,8 +18,6 @@ from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Site, read_site
 from peerd.operate.plan.executor import dry_run
 from peerd.operate.plan.steps import once
-
-_ERRORS = (NotDoneError, ApiError, ApiUnreachableError, PageError)
 
 
 async def with_join(mesh: Mesh, clusters: Sequence[Cluster], options: Options, values_file: str = "") -> Mesh:
@@ -34,7 +30,7 @@ async def with_join(mesh: Mesh, clusters: Sequence[Cluster], options: Options, v
             continue
         try:
             site = await read_site(cluster, options)
-        except _ERRORS as error:
+        except CLUSTER_ERRORS as error:
             problems.append(with_context(error))
             continue
         if here.awaits_join and not options.image:  # a plan needs one, and the cluster allows istiod's
@@ -47,7 +43,7 @@ async def with_join(mesh: Mesh, clusters: Sequence[Cluster], options: Options, v
     findings: list[Diagnostic] = []
     try:
         findings += await _try_plan(sites, problems, notes) if sites else ()
-    except _ERRORS as error:
+    except CLUSTER_ERRORS as error:
         problems.append(f"{with_context(error)}; the checks after this one did not run")
     words = [word for context, name in names.items() for word in ("--name", f"{context}={name}")]
     if contexts := _without_balancers(sites, problems):

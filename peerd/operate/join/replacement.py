@@ -11,7 +11,6 @@ from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.subsets import SubsetProblem
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.routing import Reason
-from peerd.operate.control_plane import running_replicas
 from peerd.operate.join.site import Site
 from peerd.operate.pages import DIAGNOSTICS, NameRow, read_names
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
@@ -61,11 +60,11 @@ async def blocking_problems(site: Site) -> list[Diagnostic]:
 
 
 async def problems_of(site: Site) -> list[Diagnostic]:
-    return await DIAGNOSTICS.read(site.cluster, (await running_replicas(site.cluster))[0])
+    return await DIAGNOSTICS.read(site.cluster)
 
 
 async def names_of(site: Site) -> list[NameRow]:
-    return await read_names(site.cluster, (await running_replicas(site.cluster))[0])
+    return await read_names(site.cluster)
 
 
 def _is_served(name: NameRow, peer: str) -> bool:

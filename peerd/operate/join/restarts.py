@@ -13,7 +13,6 @@ from peerd.model.generated import GENERATED_VALUE
 from peerd.model.istio_faults import DEAF_AFTER_REMOVAL, READY_TOO_EARLY, RELEASES_PAGE
 from peerd.model.key_values import split_list
 from peerd.model.units import parse_duration
-from peerd.operate.check.facts import containers, variable
 from peerd.operate.check.istio_releases import RETIRED_REGISTRIES, has_fault, image_of
 from peerd.operate.errors import TooEarlyError
 from peerd.operate.install.readiness import unready_workload
@@ -25,7 +24,7 @@ from peerd.operate.join.roots import by_key, own_roots
 from peerd.operate.join.site import NO_EFFECT, Other, Plan, Site
 from peerd.operate.plan.steps import Action, Later, Pause, Try, Wait, Write, patch
 from peerd.operate.times import age, moment, seconds_of
-from peerd.operate.trees import Tree, annotation, key_of, label
+from peerd.operate.trees import Tree, annotation, containers, key_of, label, variable
 
 _RESTARTED = "kubectl.kubernetes.io/restartedAt"  # deployment tools leave this annotation alone
 _LIFETIME, _DAY = "SECRET_TTL", 86_400

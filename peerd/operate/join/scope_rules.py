@@ -6,14 +6,14 @@ A rule is added or removed as whole lines, so the owner's comments stay.
 import json
 import re
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any
 
 import msgspec
 
-from peerd.derive.local.mesh import parse_mesh
 from peerd.derive.names.takeover_rules import TAKEOVER_RULES, sharing_rules
-from peerd.model.kube.core import ConfigMap
 from peerd.model.mesh import MeshConfig, ScopeRule
+from peerd.operate.install.running_istio import as_istiod_reads
 from peerd.operate.join.istiod import where_to_add
 
 _FIELD = "serviceScopeConfigs"
@@ -82,8 +82,6 @@ def _without_empty(tree: Any) -> Any:
 
 
 def _parsed(text: str) -> MeshConfig | None:
-    tree = {"metadata": {"name": "istio"}, "data": {"mesh": text}}
-    parsed = parse_mesh(msgspec.convert(tree, ConfigMap))
-    if parsed.config and parsed.lacks_scope_rules:  # the usual rule is peerd's default, but not istiod's
-        return msgspec.structs.replace(parsed.config, service_scope_configs=())
-    return parsed.config
+    with suppress(ValueError):
+        return as_istiod_reads(text)
+    return None

@@ -10,8 +10,7 @@ from peerd.kube.base import FORBIDDEN, NOT_FOUND
 from peerd.kube.resources import CONFIG_MAP, GATEWAY, SERVICE
 from peerd.model import keys
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
-from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NotDoneError
+from peerd.operate.errors import CommandError
 from peerd.operate.join.linking import trusted_namespaces
 from peerd.operate.join.scope_rules import as_values, missing_rules, rules_in, with_rules, without_rules
 from peerd.operate.join.site import Plan, Site, keeps_changes, manager_of
@@ -114,7 +113,7 @@ async def _opens_nothing(site: Site) -> bool:
     if site.remote_secrets or ISTIOS_EAST_WEST_CLASS in classes:
         return False
     if site.peerd:
-        with suppress(NotDoneError, PageError):  # one that does not answer may be too old for the rules
+        with suppress(CommandError):  # one that does not answer may be too old for the rules
             await read_overview(site.cluster)
             return True
     return not site.peerd

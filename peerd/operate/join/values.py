@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from peerd.explain.facts import dig
 from peerd.model.urls import without_secrets
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import Values, with_defaults
@@ -47,6 +48,11 @@ def given(site: Site) -> Values | None:
     return values
 
 
+def wanted(site: Site) -> Values:
+    """Return what `--values` says for this cluster, or else what it said in an earlier run."""
+    return site.journal.values if (file := given(site)) is None else file
+
+
 def inherit(plan: Plan, sites: Sequence[Site]) -> None:
     """Give new clusters the values of the others, so that none gets a public load balancer by oversight."""
     joined = [site for site in sites if site.journal.image]
@@ -64,22 +70,14 @@ def inherit(plan: Plan, sites: Sequence[Site]) -> None:
             plan.refuse(site, f"--values: is missing, and {names} have different ones; {fix}")
 
 
-def value_at(values: Mapping[str, Any], path: Sequence[str]) -> Any:
-    """Return None if it is not set. The values may not fit the chart's schema."""
-    value: Any = values
-    for key in path:
-        value = value.get(key) if isinstance(value, Mapping) else None
-    return value
-
-
 def map_at(values: Mapping[str, Any], path: Sequence[str]) -> Values:
-    value = value_at(values, path)
+    value = dig(values, *path)
     return dict(value) if isinstance(value, Mapping) else {}
 
 
 def with_value(values: Mapping[str, Any], path: Sequence[str], value: object) -> Values:
     """Return a changed copy. None removes the key, and each map that this leaves empty."""
-    if value == value_at(values, path):
+    if value == dig(values, *path):
         return dict(values)
     first, *rest = path
     if rest:

@@ -8,22 +8,20 @@ import msgspec
 from peerd.derive.istiod_flags import selects_entries
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.kube import resources
-from peerd.kube.base import FORBIDDEN, ApiError
+from peerd.kube.base import FORBIDDEN
 from peerd.model import keys
 from peerd.model.documents import write_yaml
 from peerd.model.keys import MACHINES
 from peerd.model.kube.core import Deployment
 from peerd.model.record import Record
-from peerd.operate.check.facts import variable
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, read_from_pod
+from peerd.operate.control_plane import read_istiod_page
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.running_istio import Istio
 from peerd.operate.machines.objects import Machine
-from peerd.operate.trees import NAMESPACE, Tree, is_ready, label
+from peerd.operate.trees import NAMESPACE, Tree, is_ready, label, variable
 
 GUIDE = "docs/optional/machines.md"
-_DEBUG_PORT = 15014
 
 
 class _Client(Record, frozen=True):
@@ -90,12 +88,8 @@ async def account_warnings(cluster: Cluster, machine: Machine) -> list[str]:
 async def _has_pods(cluster: Cluster, machine: Machine) -> bool:
     """Return whether Pods run under the machine's account; False if the operator may not list them."""
     selector = f"spec.serviceAccountName={machine.account}"
-    try:
-        return bool(await cluster.client.list(resources.POD, machine.namespace, fields=selector))
-    except ApiError as error:
-        if error.status != FORBIDDEN:
-            raise
-        return False
+    pods = await cluster.client.list(resources.POD, machine.namespace, fields=selector, empty_on={FORBIDDEN})
+    return bool(pods)
 
 
 async def token_audiences(cluster: Cluster, istio: Istio, machine: Machine) -> tuple[str, ...]:
@@ -116,16 +110,10 @@ async def token_audiences(cluster: Cluster, istio: Istio, machine: Machine) -> t
 
 async def connected_proxies(cluster: Cluster, namespace: str) -> set[str]:
     """Return `NAME.NAMESPACE` of each client of the istiods in *namespace*; raises PageError."""
-
-    async def clients(name: str) -> list[_Client]:
-        body = await read_from_pod(cluster, namespace, name, _DEBUG_PORT, "/debug/syncz")
-        try:
-            return msgspec.json.decode(body, type=list[_Client])
-        except msgspec.DecodeError as error:
-            raise PageError(f"Pod/{namespace}/{name} /debug/syncz: {error}") from error
-
     pods = await cluster.client.list(resources.POD, namespace, labels="app=istiod")
-    pages = await asyncio.gather(*(clients(pod["metadata"]["name"]) for pod in pods if is_ready(pod)))
+    pages = await asyncio.gather(
+        *(read_istiod_page(cluster, pod, "syncz", list[_Client]) for pod in pods if is_ready(pod))
+    )
     return {client.proxy for page in pages for client in page}
 
 

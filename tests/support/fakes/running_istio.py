@@ -374,7 +374,7 @@ class Meshes:
     async def _problems(self, site):
         return site.cluster.problems
 
-    async def _clusterz(self, cluster, *_):
+    async def _clusterz(self, cluster, *_, **_options):
         rows = [
             {"id": key, "secretName": f"{cluster.namespace}/{name}", "syncStatus": self.sync_status}
             for key, name in cluster.registered.items()

@@ -103,7 +103,7 @@ def trust_domains():
 
 def revision():
     """With a revision, the Lease has a different name, and the names of Pods have a different suffix."""
-    blue = msgspec.structs.replace(replica("east", "west", name="peerd-blue-0"), revision="blue")
+    blue = replica("east", "west", name="peerd-blue-0")
     return mesh(cluster("east", "west", replicas=(blue,), leases=()), cluster("west", "east"))
 
 

@@ -7,8 +7,7 @@ import pytest
 
 from peerd.model import balancers
 from peerd.model.keys import LOCAL_HOP, SERVICE_TYPE
-from peerd.operate.install.running_istio import argument
-from peerd.operate.trees import annotation
+from peerd.operate.trees import annotation, argument
 from tests.support.fakes.running_istio import SYSTEM, Meshes
 from tests.support.wording import says
 from tests.unit.operate.joining import JOIN, apart, join_as_before, refusal, steps, succeed

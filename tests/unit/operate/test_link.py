@@ -26,10 +26,6 @@ def _no_link_has_answered(monkeypatch):
     async def nothing(*_):
         return []
 
-    async def replicas(_cluster):
-        return [None]
-
-    monkeypatch.setattr("peerd.operate.link.running_replicas", replicas)
     monkeypatch.setattr("peerd.operate.link.PEERS", SimpleNamespace(read=nothing))
 
 

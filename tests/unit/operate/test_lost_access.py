@@ -47,10 +47,7 @@ def _pages(monkeypatch):
     async def connected(side):
         return side.cluster.connected
 
-    async def replicas(_cluster):
-        return [None]
-
-    async def rows(cluster, _replica):
+    async def rows(cluster):
         return [
             SimpleNamespace(cluster=peer, admitted_issuers=(ca,), peer_network="")
             for peer, ca in cluster.issuers.items()
@@ -58,7 +55,6 @@ def _pages(monkeypatch):
 
     monkeypatch.setattr("peerd.operate.lost_access.read_side", side)
     monkeypatch.setattr("peerd.operate.lost_access.connected_clusters", connected)
-    monkeypatch.setattr("peerd.operate.ways_in.running_replicas", replicas)
     monkeypatch.setattr("peerd.operate.ways_in.PEERS", SimpleNamespace(read=rows))
 
 
