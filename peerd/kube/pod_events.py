@@ -194,12 +194,7 @@ def _is_kept(annotation: bytes) -> bool:
 @_recent
 def _owners(references: tuple[bytes, ...]) -> tuple[OwnerReference, ...]:
     decoded = map(pb.OwnerReference.FromString, references)
-    return tuple(
-        [
-            OwnerReference(_text(each.kind), _text(each.name), _text(each.apiVersion), each.controller)
-            for each in decoded
-        ]
-    )
+    return tuple([OwnerReference(_text(each.kind), _text(each.name), each.controller) for each in decoded])
 
 
 def _pair(entry: bytes) -> tuple[str, str]:
