@@ -811,15 +811,13 @@ GATEWAY_POD_BUFFER_BYTES = Limit("gateway_pod_buffer_bytes", 262_144, "bytes",
 _ALL = [limit for limit in tuple(globals().values()) if isinstance(limit, Limit)]
 LIMITS = tuple(limit for limit in _ALL if not limit.envoy_metric)
 """The limits that peerd enforces itself."""
-GATEWAY_LIMITS = tuple(limit for limit in _ALL if limit.envoy_metric)
-"""The limits that a gateway's Envoy enforces."""
 
 _hits: Counter[str] = Counter()
 
 
-def hit(limit: Limit, times: int = 1) -> None:
+def hit(limit: Limit) -> None:
     """Record that *limit* refused, cut or delayed something."""
-    _hits[limit.name] += times
+    _hits[limit.name] += 1
 
 
 def hits(limit: Limit) -> int:

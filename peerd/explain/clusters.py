@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping
 from fractions import Fraction
 
-from peerd.explain.hostnames import object_of
 from peerd.explain.name import misjudged
 from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, target_port
 from peerd.explain.steps import (
@@ -85,7 +84,7 @@ def _kept_out_by_policies(
     service: Service, port: int, destinations: list[Destination], home: View, others: Mapping[str, View]
 ) -> Iterator[tuple[str, str]]:
     """Yield why a policy here or there keeps calls from a peer, and what ends that. See also network.py."""
-    for problem in home.served.problems_of("/".join(("Service", *object_of(service)))):
+    for problem in home.problems(service):
         if DifferenceProblem.has(problem):
             yield problem.message, problem.fix
     for to in destinations:

@@ -4,16 +4,15 @@ import difflib
 from collections.abc import Iterator, Sequence
 from fractions import Fraction
 
-import msgspec
 from msgspec.structs import replace
 
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.generated_names import pod_name
 from peerd.derive.names.scope import SHARING_LABEL
 from peerd.explain.facts import Call, dig
-from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, object_of, service_of
+from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, service_of
 from peerd.explain.sharing import Cause, asks_for_no_name, not_shared
-from peerd.explain.steps import ASK_OPERATOR, Result, Step, StepKind, failure, listed, step_of
+from peerd.explain.steps import APPLY_POLICY, ASK_OPERATOR, Result, Step, StepKind, failure, listed, step_of
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
 from peerd.model.audience import EVERYBODY, NOBODY
@@ -28,6 +27,8 @@ from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.waypoints import CLOSED_TO_PEERS, ClosedProblem, WaypointProblem
 
 _DNS_CAPTURE = "ambient.istio.io/dns-capture"
+_CLOSING = {each.code for each in (*CLOSED_TO_PEERS, ReachProblem.NetworkPolicyDropsPeers)}
+_MAY_REFUSE = {WaypointProblem.RuleRefusesPeers.code, WaypointProblem.PortReadAsTcp.code}
 CALL_ORDINARY_NAME = "call the ordinary name of the Service"
 
 
@@ -46,7 +47,7 @@ def resolve(call: Call, home: View) -> Service | list[Workload] | None:
     if service is None:
         return _named_pod(call, home)
     if (address := records.address(service)) is not None:
-        return records.service(msgspec.structs.replace(call, host=ip_text(address))) or service
+        return records.service(replace(call, host=ip_text(address))) or service
     return service if is_headless(service, home) or _is_allocated_by_istiod(service, home) else None
 
 
@@ -65,7 +66,7 @@ def _pods_of_headless(call: Call, home: View) -> tuple[str, list[Workload]]:
     """Split a name `<pod>.<headless Service>` into its first label and the ready Pods of that Service."""
     for host in expansions(call.host, call.namespace, home.served.domain):
         name, _, parent = host.partition(".")
-        service = home.records.service(msgspec.structs.replace(call, host=parent))
+        service = home.records.service(replace(call, host=parent))
         if service is not None and service.hostname == parent and is_headless(service, home):
             return name, home.records.ready(service)
     return "", []
@@ -111,8 +112,7 @@ def resolved(call: Call, service: Service, port: int, home: View) -> Step:
 
 def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Step | None:
     """Return the step of a name that the cluster has closed. Such a name has no ports."""
-    objects = ("/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry"))
-    problems = list(view.served.problems_of(*objects))
+    problems = view.problems(service)
     left_open = (each for each in problems if each.code == ProcessProblem.NameStillOpen.code)
     problem = next(left_open, None) or next(filter(ClosedProblem.has, problems), None)
     if service.ports or problem is None:
@@ -122,22 +122,12 @@ def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Step 
 
 def misjudged(service: Service, port: int, view: View, share: Fraction) -> Step | None:
     """Return the step of a Service that is closed to other clusters, or may refuse them by mistake."""
-    objects = ("/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry"))
     is_closed = port in view.served.closed_ports
-    for problem in view.served.problems_of(*objects):
-        if is_closed and problem.code in {
-            each.code for each in (*CLOSED_TO_PEERS, ReachProblem.NetworkPolicyDropsPeers)
-        }:
+    for problem in view.problems(service):
+        if is_closed and problem.code in _CLOSING:
             step = view.fails(StepKind.POLICY, problem, share)
-            return (
-                replace(step, fix="apply the policy below", manifest=problem.manifest)
-                if problem.manifest
-                else step
-            )
-        if not is_closed and problem.code in {
-            WaypointProblem.RuleRefusesPeers.code,
-            WaypointProblem.PortReadAsTcp.code,
-        }:
+            return replace(step, fix=APPLY_POLICY) if problem.manifest else step
+        if not is_closed and problem.code in _MAY_REFUSE:
             return view.step(StepKind.POLICY, Result.UNKNOWN, problem.message, problem.fix, share)
     return None
 

@@ -25,9 +25,8 @@ from peerd.explain import addon, waypoint
 from peerd.explain.caller import Caller
 from peerd.explain.clusters import takes_local_hop
 from peerd.explain.facts import Tree, dig
-from peerd.explain.hostnames import object_of
 from peerd.explain.records import Chosen
-from peerd.explain.steps import Result, Step, StepKind, listed
+from peerd.explain.steps import APPLY_POLICY, Result, Step, StepKind, failure, listed, step_of
 from peerd.explain.view import View
 from peerd.model.address import NetworkAddress, Service, TunnelProtocol, Workload, parse_ip
 from peerd.model.keys import CLUSTER, GATEWAY_NAME
@@ -118,10 +117,10 @@ def avoided(service: Service, home: View, others: dict[str, View]) -> Iterator[S
         if to.reason in {Reason.WORKLOADS_UNREACHABLE, Reason.CLOSED} and to.cluster in others
     ]
     for view in views:
-        for problem in view.served.problems_of("/".join(("Service", *object_of(service)))):
+        for problem in view.problems(service):
             if problem.manifest:
                 step = view.warns(StepKind.CLUSTERS, problem, Fraction())
-                yield msgspec.structs.replace(step, fix="apply the policy below", manifest=problem.manifest)
+                yield msgspec.structs.replace(step, fix=APPLY_POLICY)
         if view is not home and (theirs := view.same(service)):
             yield from _doubts(
                 view, StepKind.CLUSTERS, Result.WARNING, _probe_drops(view, theirs), Fraction()
@@ -164,9 +163,8 @@ def _steps(view: View, caller: Caller, kind: StepKind, drops: Sequence[Drop], sh
     """Count the calls of *share* only at the first step that drops them."""
     steps, lost = [], Fraction() if caller.is_dropped else share
     for opening in find_openings(drop for drop in drops if drop.is_sure):
-        problem = opening.as_problem(CallProblem.NetworkPolicyCloses)
-        step = Step(kind, Result.SUSPECT, problem.message, problem.fix, view.cluster, lost, code=problem.code)
-        steps.append(msgspec.structs.replace(step, manifest=problem.manifest))
+        problem = failure(opening.as_problem(CallProblem.NetworkPolicyCloses), is_sure=False)
+        steps.append(step_of(problem, kind, view.cluster, lost))
         lost = Fraction()
     return [*steps, *_doubts(view, kind, Result.UNKNOWN, drops, share)]
 

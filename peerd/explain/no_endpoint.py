@@ -114,10 +114,7 @@ def _of_peer(cluster: str, share: Share | None, service: Service, port: int, hom
         of_link = home.served.problems_of(f"Gateway/{share.link}") if share.reason in REFUSALS else ()
         problem = next((each for each in of_link if each.field == TRUST_DOMAIN.field), problem)
         if share.reason == Reason.LACKS_POLICY:
-            own = home.served.problems_of("/".join(("Service", *object_of(service))))
-            problem = next(
-                (each for each in own if each.code == DifferenceProblem.PeerLacksPolicy.code), problem
-            )
+            problem = next(filter(DifferenceProblem.has, home.problems(service)), problem)
     return _CLEAR, step_of(failure(problem), StepKind.GATEWAY, cluster, Fraction())
 
 
@@ -159,8 +156,7 @@ def _causes(service: Service, port: int, view: View, *, from_afar: bool) -> Iter
         if isinstance(name := targets.get(port), str):
             yield _of_problem(what, ReachProblem.NoTargetPort.of(port, name))
         yield _missing(f"no Pod of {what} has a port behind port {port}", "correct the Service's ports")
-    objects = ["/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry")]
-    for problem in view.served.problems_of(*objects) if with_port and from_afar else ():
+    for problem in view.problems(service) if with_port and from_afar else ():
         if ReachProblem.has(problem) and PROBLEMS[problem.code].reason in _ONLY_FROM_AFAR:
             yield _of_problem(what, problem)
     if with_port and (service.load_balancing or LoadBalancing()).mode is Mode.STRICT:

@@ -12,6 +12,7 @@ from peerd.model.printable import some
 from peerd.model.problems.paths import PathProblem
 from peerd.model.record import Record
 
+APPLY_POLICY = "apply the policy below"
 ASK_OPERATOR = "let an operator run this command"
 
 
@@ -80,7 +81,9 @@ def step_of(found: Diagnostic, kind: StepKind, cluster: str, share: Fraction = F
     """Return the step at which *share* of the calls meet what was *found*."""
     failed = Result.FAILED if found.is_sure else Result.SUSPECT
     result = failed if found.severity is Level.ERROR else Result(found.severity.value)
-    return Step(kind, result, found.message, found.fix, cluster, share, code=found.code)
+    return Step(
+        kind, result, found.message, found.fix, cluster, share, code=found.code, manifest=found.manifest
+    )
 
 
 class Explanation(Record, frozen=True):

@@ -84,6 +84,11 @@ class View:
     def service_object(self, service: Service) -> Tree | None:
         return self.objects.get("Service", *object_of(service))
 
+    def problems(self, service: Service) -> list[Diagnostic]:
+        """Return the problems of the Service or ServiceEntry behind a record."""
+        namespace, name = object_of(service)
+        return self.served.problems_of(f"Service/{namespace}/{name}", f"ServiceEntry/{namespace}/{name}")
+
     def owns(self, workload: Workload) -> bool:
         return workload.network == self.served.network and workload.cluster_id in {"", self.cluster}
 

@@ -25,7 +25,6 @@ def test_each_limit_is_used_and_tested(folder):
     assert set(NAMES) - used_in(folder) == set()
 
 
-def test_each_limit_is_in_one_of_the_two_lists():
-    listed = [limit.name for limit in (*limits.LIMITS, *limits.GATEWAY_LIMITS)]
-    assert sorted(listed) == sorted(getattr(limits, name).name for name in NAMES)
+def test_each_limit_has_a_name_of_its_own():
+    listed = [getattr(limits, name).name for name in NAMES]
     assert len(set(listed)) == len(listed)
