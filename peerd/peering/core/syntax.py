@@ -21,6 +21,7 @@ from peerd.model.federation import (
     Member,
     NamedPod,
     PeerInfo,
+    PortSet,
 )
 from peerd.model.forms import Form
 from peerd.model.pod_groups import SubsetWays
@@ -81,9 +82,10 @@ _FORMS: dict[type[Record], dict[str, Form | None]] = {
         **dict.fromkeys(("identities", "bridge"), _IDENTITY),
         **dict.fromkeys(("distribution", "created"), _SHORT),
         "waypoint": _LONG,
-        **dict.fromkeys(("ports", "capacity", "sidecars", "pods", "protection")),
+        **dict.fromkeys(("ports", "capacity", "sidecars", "port_sets", "pods", "protection")),
     },
     FederatedPort: {"name": _PORT_NAME, "protocol": _SHORT},
+    PortSet: {"capacity": None},
     Capacity: {"network": _NETWORK, "locality": None},
     Locality: dict.fromkeys(("region", "zone", "subzone"), _PLACE),
     NamedPod: {"hostname": _LABEL, "workloads": _TEXT},

@@ -194,7 +194,7 @@ def _check_service(
     ):
         service = decode_capacity(known.record, rest)
         if service is not None:
-            error = syntax_error(service, "capacity", "sidecars") or _number_error(service)
+            error = syntax_error(service, "capacity", "sidecars", "port_sets") or _number_error(service)
             return CheckedResource(service, error, summary)
     service = decode_federated_service(payload)
     if summary and has_summary(rest):

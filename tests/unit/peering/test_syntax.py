@@ -18,6 +18,7 @@ from peerd.peering.core.subscription import Put
 from tests.unit.peering.west import EAST, KEY, REMOTE
 
 PLACE = {"network": "west-net", "healthy": 1}
+ENDPOINTS = {"capacity": [PLACE], "sidecars": [PLACE], "port_sets": [{"ports": [80], "capacity": [PLACE]}]}
 CLUSTER = {
     "cluster": "west",
     "network": "west-net",
@@ -46,7 +47,7 @@ POD = {
 }
 VALID = {
     PEER_INFO: ("self", pb.PeerInfo(**CLUSTER, lineage="1")),
-    FEDERATED_SERVICE: ("shop/web", pb.FederatedService(summary=SUMMARY, capacity=[PLACE], sidecars=[PLACE])),
+    FEDERATED_SERVICE: ("shop/web", pb.FederatedService(summary=SUMMARY, **ENDPOINTS)),
     ADDRESS: (POD["uid"], workload_pb2.Address(workload=POD)),
     MEMBER: ("west", pb.Member(**CLUSTER, namespace="mesh", service_account="peerd", issuer="a" * 64)),
 }
@@ -99,7 +100,7 @@ def test_each_text_is_refused_cut_or_dropped(type_url, text):
             assert repr(text)[1:-1] not in passed, path
 
 
-@pytest.mark.parametrize("field", ["capacity", "sidecars"])
+@pytest.mark.parametrize("field", ["capacity", "sidecars", "port_sets.capacity"])
 def test_a_locality_may_be_as_long_as_a_label_also_if_only_the_capacity_changes(field):
     def reason(region):
         payload = with_text(FEDERATED_SERVICE, f"{field}.locality.region", lambda _: region)
