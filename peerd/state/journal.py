@@ -14,9 +14,10 @@ there would lose durable records.
 import errno
 import os
 import struct
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import BinaryIO
 
 import xxhash
 
@@ -28,7 +29,6 @@ class StateError(Exception):
 
     def __init__(self, path: Path, message: str, fix: str) -> None:
         super().__init__(f"{path}: {message}; {fix}")
-        self.path = path
 
 
 def failed(path: Path, doing: str, error: OSError, fix: str) -> StateError:
@@ -77,7 +77,6 @@ _MAGIC = b"peerd-journal 1\n"
 _HEADER = struct.Struct("<IIQ")
 _LENGTH = struct.Struct("<I")
 _CHECKED = 2 * _LENGTH.size  # the header bytes that hold the length and its checksum
-_CHUNK = 1 << 20  # bytes read at once by `scan`
 
 
 class Journal:
@@ -148,18 +147,17 @@ class Journal:
 
         Raises StateError: a record cannot be read, or is damaged.
         """
-        place, data = len(_MAGIC), b""
-        start = place  # where `data` begins
-        while place < end:
-            record = _record(data, place - start)
-            if not isinstance(record, bytes):
-                if start == place and len(data) >= min(end - start, _CHUNK):
-                    record = self._read(place, self._length(place))  # longer than a chunk, or damaged
-                else:
-                    start, data = place, self._pread(place, _CHUNK)
-                    continue
-            yield place, record
-            place += _HEADER.size + len(record)
+        place = len(_MAGIC)
+        with self._reading(place) as file:
+            while place < end:
+                header = file.read(_HEADER.size)
+                length = min(int.from_bytes(header[: _LENGTH.size], "little"), end - place)
+                record = _record(header + file.read(length), 0)
+                if not isinstance(record, bytes):
+                    fix = "check whether another program writes to it, then restart peerd"
+                    raise StateError(self.path, f"is damaged at byte {place}", fix)
+                yield place, record
+                place += _HEADER.size + length
 
     def adopt(self, descriptor: int, end: int) -> None:
         """Switch to the new file. `Rewrite` calls this after it has replaced the old file."""
@@ -172,34 +170,22 @@ class Journal:
             self._descriptor = -1
 
     def raw(self, start: int) -> bytes:
-        return self._pread(start, max(0, self._end - start))
+        with self._reading(start) as file:
+            return file.read(max(0, self._end - start))
 
-    def _pread(self, place: int, length: int) -> bytes:
+    @contextmanager
+    def _reading(self, place: int) -> Iterator[BinaryIO]:
         try:
-            return os.pread(self._descriptor, length, place)
+            with os.fdopen(self._descriptor, "rb", closefd=False) as file:
+                file.seek(place)
+                yield file
         except OSError as error:
-            raise StateError(self.path, f"cannot be read: {error.strerror}", "make it readable") from error
-
-    def _read(self, place: int, length: int) -> bytes:
-        record = _record(self._pread(place, _HEADER.size + length), 0)
-        if not isinstance(record, bytes) or len(record) != length:
-            raise StateError(
-                self.path,
-                f"is damaged at byte {place}",
-                "check whether another program writes to it, then restart peerd",
-            )
-        return record
-
-    def _length(self, place: int) -> int:
-        header = self._pread(place, _HEADER.size)
-        return int(_LENGTH.unpack_from(header)[0]) if len(header) == _HEADER.size else 0
+            raise failed(self.path, "cannot be read", error, "make it readable") from error
 
     def _load(self) -> int:
         """Read all records and set `torn`; return where the last complete record ends."""
-        try:
-            data = self.path.read_bytes()
-        except OSError as error:
-            raise StateError(self.path, f"cannot be read: {error.strerror}", "make it readable") from error
+        with self._reading(0) as file:
+            data = file.read()
         if not data.startswith(_MAGIC):
             if _MAGIC.startswith(data.rstrip(b"\0")):
                 self.torn = len(data)
@@ -233,6 +219,8 @@ class Rewrite:
     """
 
     def __init__(self, journal: Journal) -> None:
+        self.finished: Callable[[], None] = lambda: None
+        """Is called when the new file has replaced the old one."""
         self._journal = journal
         self._disk = journal.disk
         self._path = journal.path.with_name(f".{journal.path.name}.new")
@@ -262,6 +250,7 @@ class Rewrite:
             self._path.replace(self._journal.path)
         descriptor, self._descriptor = self._descriptor, -1
         self._journal.adopt(descriptor, self._end + len(late))
+        self.finished()
 
     def abandon(self) -> None:
         """Delete the new file. This does nothing after `finish` or a failure."""

@@ -6,7 +6,7 @@ group. A whole group can be deleted at once. `Table` is a log without groups.
 """
 
 import asyncio
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator
 from itertools import islice
 from pathlib import Path
 
@@ -46,7 +46,7 @@ class KeyedLog:
         self._loaded: dict[str, dict[str, bytes]] = {}
         try:
             for record in self._journal.take():
-                self._apply(self.decode(record))
+                self._apply(self._decode(record))
         except msgspec.DecodeError as error:
             self._journal.close()
             raise StateError(path, f"holds a record of another kind ({error})", "move it away") from error
@@ -107,22 +107,55 @@ class KeyedLog:
         """Whether more than half of the records on disk are outdated, so that compaction is worthwhile."""
         return self._journal.size > self._compact_at and 2 * self._superseded > self._records
 
-    def compacting(self) -> Generator[None, None, "Compaction"]:
+    def compacting(self) -> Generator[None, None, Rewrite]:
         """Write a compacted copy of the journal, in slices. `flush` still works meanwhile.
 
-        The caller must sync and finish the returned Compaction before starting another compaction.
+        The caller must sync and finish the returned Rewrite before starting another compaction.
 
         Raises StateError: the copy cannot be written. Nothing is lost, and `mostly_history` is false until
         the journal has doubled in size.
         """
         self._compact_at = max(_COMPACT_AT, 2 * self._journal.size)
-        compaction = Compaction(self, self._journal)
+        draft, records_at_start = Rewrite(self._journal), self._records
         try:
-            yield from compaction.steps()
+            live = yield from self._copy_live(draft, self._journal.size)
         except BaseException:
-            compaction.abandon()
+            draft.abandon()
             raise
-        return compaction
+
+        def finished() -> None:
+            late = self._records - records_at_start  # these were written while the compaction ran
+            self._records, self._superseded = live + late, min(late, self._superseded)
+            self._compact_at = _COMPACT_AT
+
+        draft.finished = finished
+        return draft
+
+    def _copy_live(self, draft: Rewrite, end: int) -> Generator[None, None, int]:
+        """Find the last record of each name before the offset *end*. Copy these records, and count them."""
+        last: dict[str, dict[str, int]] = {}  # group -> name -> position
+        for count, (place, record) in enumerate(self._journal.scan(end)):
+            group, name, value = self._decode(record)
+            if name is None:
+                last.pop(group, None)
+            elif value is None:
+                last.get(group, {}).pop(name, None)
+            else:
+                last.setdefault(group, {})[name] = place
+            if count % _SLICE == 0:
+                yield
+        kept = {place for names in last.values() for place in names.values()}
+        del last
+        batch: list[bytes] = []
+        for count, (place, record) in enumerate(self._journal.scan(end)):
+            if place in kept:
+                batch.append(record)
+            if count % _SLICE == 0:
+                draft.add(batch)
+                batch = []
+                yield
+        draft.add(batch)
+        return len(kept)
 
     def compact(self) -> bool:
         """Compact at once. Return whether the compaction succeeded; a failure loses no data."""
@@ -134,17 +167,7 @@ class KeyedLog:
             return False
         return True
 
-    def compacted(self, live: int, late: int) -> None:
-        """Update the counts. The compaction kept *live* records; *late* records were written while it ran."""
-        self._records, self._superseded = live + late, min(late, self._superseded)
-        self._compact_at = _COMPACT_AT
-
-    @property
-    def records(self) -> int:
-        """How many records are on disk, outdated ones included."""
-        return self._records
-
-    def decode(self, record: bytes) -> _Record:
+    def _decode(self, record: bytes) -> _Record:
         return _DECODER.decode(record) if self._groups else ("", *_UNGROUPED.decode(record))
 
     def close(self) -> None:
@@ -170,57 +193,6 @@ class KeyedLog:
             self._superseded += 2
         else:
             self._superseded += 1
-
-
-class Compaction:
-    """A compacted copy of a log, from `KeyedLog.compacting`. Call `sync` (in any thread), then `finish`."""
-
-    def __init__(self, log: KeyedLog, journal: Journal) -> None:
-        self._log = log
-        self._journal = journal
-        self._draft = Rewrite(journal)
-        self._end = journal.size
-        self._records_at_start = log.records
-        self._live = 0
-
-    def steps(self) -> Iterator[None]:
-        """Find the last record of each name, then copy these records."""
-        last: dict[str, dict[str, int]] = {}  # group -> name -> position
-        for count, (place, record) in enumerate(self._journal.scan(self._end)):
-            group, name, value = self._log.decode(record)
-            if name is None:
-                last.pop(group, None)
-            elif value is None:
-                last.get(group, {}).pop(name, None)
-            else:
-                last.setdefault(group, {})[name] = place
-            if count % _SLICE == 0:
-                yield
-        kept = {place for names in last.values() for place in names.values()}
-        del last
-        self._live = len(kept)
-        batch: list[bytes] = []
-        for count, (place, record) in enumerate(self._journal.scan(self._end)):
-            if place in kept:
-                batch.append(record)
-            if count % _SLICE == 0:
-                self._draft.add(batch)
-                batch = []
-                yield
-        self._draft.add(batch)
-
-    def sync(self) -> None:
-        """Make the copy durable. This may take long, and may run in another thread."""
-        self._draft.sync()
-
-    def finish(self) -> None:
-        """Replace the old file. The new file includes the records that were flushed during compaction."""
-        self._draft.finish()
-        self._log.compacted(self._live, self._log.records - self._records_at_start)
-
-    def abandon(self) -> None:
-        """Delete the copy. This does nothing after `finish`."""
-        self._draft.abandon()
 
 
 class Table:

@@ -40,7 +40,7 @@ def test_a_flush_in_slices_writes_the_oldest_first_and_all_in_the_end(tmp_path):
     log.put("east", "after", b"3", replaces=False)
     while log.dirty:
         log.flush(at_most=1)
-    assert log.records == 8, "records that are forgotten before a flush are never written"
+    assert log._records == 8, "records that are forgotten before a flush are never written"
     log.close()
     assert reopened(tmp_path / "l") == {"west": {"a": b"1"}, "east": {"after": b"3"}}
 
