@@ -15,6 +15,7 @@ from peerd.identity.ca_bundle import CACERTS, BundleError, present_files
 from peerd.identity.pem import CaKey, PemError
 from peerd.identity.x509_builder import Issuer
 from peerd.limits import CA_FILE_BYTES
+from peerd.state.journal import DISK
 
 ROOT_DAYS = 3650
 CLUSTER_DAYS = 730
@@ -221,8 +222,4 @@ def _rename(temporary: Path, directory: Path) -> None:
             f"{directory}: a self-signed CA cannot be put there: {error.strerror};"
             " use a new path, or an empty directory that is not a mount point"
         ) from error
-    parent = os.open(directory.parent, os.O_RDONLY)
-    try:
-        os.fsync(parent)
-    finally:
-        os.close(parent)
+    DISK.sync_names(directory.parent)

@@ -117,10 +117,9 @@ log = structlog.get_logger("peerd")
 
 
 class WatchedCa(Protocol):
-    """A CA that is kept up to date. `bundle` is the CA in use. `problem` says why newer files are refused."""
+    """A CA that is kept up to date. `bundle` is the CA in use."""
 
     bundle: CaBundle
-    problem: str
 
     async def watch(self, changed: Callable[[CaBundle], None], faulty: Callable[[str], None]) -> None:
         """Watch until cancelled. Call *changed* with each new CA. Call *faulty* with each new problem."""

@@ -20,6 +20,7 @@ from peerd.model.record import Record
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD, DecodeError
 from peerd.transport.base import Channel, StreamClosed
 from peerd.transport.named_channel import NamedChannel
+from peerd.transport.tls import uris_of
 
 _VALIDITY_SECONDS = 86_400
 _ANSWER_SECONDS = 60.0  # a CA may have to ask another one, such as Vault
@@ -111,15 +112,14 @@ def read_identity(chain: str, key: str, roots: str, applicant: Applicant) -> Ide
         certificate = pem.read_certificates(chain.encode())[0]
         has_roots = bool(pem.read_certificates(roots.encode()))
         matching = pem.spki(certificate) == pem.spki(pem.read_key(key.encode()))
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-        uris = names.get_values_for_type(x509.UniformResourceIdentifier)
-    except (ValueError, IndexError, x509.ExtensionNotFound) as error:
+        uris = uris_of(certificate)
+    except (ValueError, IndexError) as error:
         raise CertificateError(f"the certificate cannot be read: {error}") from error
     if not has_roots:
         raise CertificateError("the certificate came without roots")
     if not matching:
         raise CertificateError("the certificate is for another key than the one that was made here")
-    if uris != [str(applicant.identity)]:
+    if uris != (str(applicant.identity),):
         raise CertificateError(
             f"the certificate names {', '.join(uris) or 'nobody'}, not {applicant.identity}; give the CA that"
             " trust domain, and run the Pod under that account (a Gateway names it in the annotation"

@@ -64,14 +64,15 @@ def sign_request(
     and more than 90 days is refused. The certificate never outlives the CA. *now* is in Unix seconds.
 
     Returns:
-        PEM texts: the leaf, each intermediate, and finally one text with all roots.
+        PEM texts: the leaf, each intermediate, and finally one text with all roots. There are always at
+        least two, as ztunnel requires.
 
     Raises SigningError: the request, the lifetime or the CA is not acceptable.
     """
     public_key = _proven_key(csr)
     certificate = issue(bundle, public_key, additions.names(identity), lifetime(ttl), now)
-    *chain, roots = response_chain(bundle, certificate)
-    return *chain, roots + additions.roots
+    leaf = pem.write_certificates(certificate).decode("ascii")
+    return leaf, *bundle.intermediates_text, bundle.roots_text + additions.roots
 
 
 def lifetime(ttl: int) -> int:
@@ -99,15 +100,6 @@ def issue(
         raise SigningError(SigningFault.NOT_READY, f"the {which} certificate has expired")
     return x509_builder.sign_leaf(
         bundle.issuer, public_key, names, x509_builder.utc(now), x509_builder.utc(end)
-    )
-
-
-def response_chain(bundle: CaBundle, certificate: x509.Certificate) -> tuple[str, ...]:
-    """Return the PEM texts of the response. There are always at least two, as ztunnel requires."""
-    return (
-        pem.write_certificates(certificate).decode("ascii"),
-        *bundle.intermediates_text,
-        bundle.roots_text,
     )
 
 

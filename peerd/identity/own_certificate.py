@@ -46,26 +46,24 @@ def server_names(system_namespace: str, revision: str = "", extra: tuple[str, ..
     return tuple(dict.fromkeys((*extra, *in_cluster, *_LOCAL_NAMES)))
 
 
-def server_certificate(
-    bundle: CaBundle, names: tuple[str, ...], now: float, ttl: int = OWN_TTL
-) -> OwnCertificate:
+def server_certificate(bundle: CaBundle, names: tuple[str, ...], now: float) -> OwnCertificate:
     """Issue the server certificate for the TLS ports that ztunnels connect to.
 
     It is a leaf, because ztunnel refuses a CA certificate as a server certificate.
 
     Raises SigningError: the CA has expired.
     """
-    return _issue_own(bundle, [x509_builder.host_san(name) for name in names], now, ttl)
+    return _issue_own(bundle, [x509_builder.host_san(name) for name in names], now)
 
 
 def identity_certificate(
-    bundle: CaBundle, identity: str, now: float, ttl: int = OWN_TTL, *, additions: Additions = NO_ADDITIONS
+    bundle: CaBundle, identity: str, now: float, *, additions: Additions = NO_ADDITIONS
 ) -> OwnCertificate:
     """Issue the certificate that peerd uses on peer streams, both as client and as server.
 
     Raises SigningError: the CA has expired.
     """
-    return _issue_own(bundle, additions.names(identity), now, ttl)
+    return _issue_own(bundle, additions.names(identity), now)
 
 
 def name_faults(
@@ -79,9 +77,9 @@ def name_faults(
     return ca_checks.name_faults((*bundle.intermediates, *bundle.signing_roots), names)
 
 
-def _issue_own(bundle: CaBundle, names: list[GeneralName], now: float, ttl: int) -> OwnCertificate:
+def _issue_own(bundle: CaBundle, names: list[GeneralName], now: float) -> OwnCertificate:
     key = pem.new_key()
-    certificate = issue(bundle, key.public_key(), names, ttl, now)
+    certificate = issue(bundle, key.public_key(), names, OWN_TTL, now)
     not_after = certificate.not_valid_after_utc.timestamp()
     return OwnCertificate(
         certificate_chain=pem.write_certificates(certificate) + bundle.intermediates_pem,

@@ -20,7 +20,7 @@ from peerd.identity.ca_bundle import issued
 from peerd.limits import SUCCESSION_TERMS, hit
 from peerd.model.identity import SpiffeId, parse_spiffe_id
 from peerd.model.record import Record
-from peerd.transport.tls import TlsMaterial, public_key_sha256
+from peerd.transport.tls import TlsMaterial, public_key_sha256, uris_of
 
 _OF_TERM, _OF_SUCCESSION = b"peerd.peering.v1.Term\0", b"peerd.peering.v1.Succession\0"
 _ECDSA = ec.ECDSA(hashes.SHA256())
@@ -109,8 +109,7 @@ class Proof:
         try:
             leaf = x509.load_der_x509_certificate(term.certificate)
             _verify(leaf.public_key(), term.signature, _vouched(self.body))
-            names = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-            (signer,) = map(parse_spiffe_id, names.get_values_for_type(x509.UniformResourceIdentifier))
+            (signer,) = map(parse_spiffe_id, uris_of(leaf))
             is_issued = issued(x509.load_der_x509_certificate(term.ca), leaf)
         except _MALFORMED as error:
             raise ProofError(f"its term of the CA {ca} is malformed: {error}") from error

@@ -6,12 +6,12 @@ revoked token may therefore still be accepted for up to a minute.
 """
 
 import asyncio
-import base64
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from hashlib import sha256
 
 import msgspec
+from jwt.utils import base64url_decode
 
 from peerd import limits
 from peerd.identity.fair_queue import FairQueue, QueueFullError
@@ -177,8 +177,7 @@ def _left(token: str, now: float) -> float:
     """Return the seconds until an accepted token expires, or infinity if it has no expiry time."""
     try:
         _, claims, _ = token.split(".")
-        padded = claims + "=" * (-len(claims) % 4)
-        return msgspec.json.decode(base64.urlsafe_b64decode(padded), type=_Claims).exp - now
+        return msgspec.json.decode(base64url_decode(claims), type=_Claims).exp - now
     except (ValueError, msgspec.DecodeError, RecursionError):
         return float("inf")
 

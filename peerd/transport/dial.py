@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from enum import StrEnum
 
 from peerd.transport.base import PeerCertificate
+from peerd.transport.http2_frames import HEAD, PREFACE, SETTINGS, frame
 from peerd.transport.pipes import HboneError, Pipe, SocketPipe, TlsPipe
 from peerd.transport.relay import Relay
 from peerd.transport.tls import (
@@ -28,10 +29,8 @@ from peerd.transport.tls import (
 SECONDS = 5.0
 """How long one step may take."""
 
-_FRAME_HEAD = 9
-_SETTINGS = 4
 # RFC 9113 §3.4: the client's preface and its SETTINGS frame, which may be empty.
-_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes((0, 0, 0, _SETTINGS, 0, 0, 0, 0, 0))
+_PREFACE = PREFACE + frame(SETTINGS, 0, 0)
 
 
 class DialStep(StrEnum):
@@ -154,11 +153,11 @@ async def greet(tls: TlsPipe, seconds: float | None = None) -> None:
     with _step(DialStep.ANSWER):
         async with asyncio.timeout(seconds):
             await tls.write(_PREFACE)
-            while len(head) < _FRAME_HEAD:
+            while len(head) < HEAD.size:
                 if not (data := await tls.read()):
                     raise EOFError
                 head += data
-    if head[3] != _SETTINGS:
+    if head[3] != SETTINGS:
         raise DialError(DialStep.ANSWER, "it does not speak HTTP/2", Cause.WRONG_SERVER)
 
 

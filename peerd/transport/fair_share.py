@@ -57,6 +57,9 @@ class FairShare(Generic[T]):
     def oldest_of(self, owner: Hashable) -> T:
         return next(iter(self._items[owner]))
 
+    def newest_of(self, owner: Hashable) -> T:
+        return next(reversed(self._items[owner]))
+
     def largest_of(self, owner: Hashable) -> T:
         items = self._items[owner]
         return max(items, key=items.__getitem__)

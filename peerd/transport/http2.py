@@ -24,12 +24,13 @@ from peerd.transport.tasks import CallbackQueue
 from peerd.transport.tls import (
     TlsError,
     TlsSource,
-    explain,
     handshake_failure,
     is_alert,
     peer_certificate,
+    refusal,
     server_context,
     shared_client_context,
+    untrusted_chain,
 )
 from peerd.transport.tls_protocol import TlsConnection, connect
 from peerd.transport.visitors import Visitor, Visitors
@@ -83,7 +84,7 @@ class Http2Server:
         """Return the bound `host:port`. Raises OSError, or TlsError if the TLS material cannot be used."""
         mutual = self._options.mutual_tls
         if self._tls is not None:
-            self._context = server_context(self._tls, partial(log.warning, "%s"), mutual=mutual, report=False)
+            self._context = server_context(self._tls, partial(log.warning, "%s"), mutual=mutual)
         # On a port for ztunnels, the hosts `0.0.0.0` and `::` each mean both IPv4 and IPv6, as in istiod.
         host = "" if not mutual and self._host in {"::", "0.0.0.0"} else self._host  # noqa: S104
         _, port = await self._lobby.start(host, self._port)
@@ -239,11 +240,16 @@ class Http2Channel:
     async def _connect(self) -> Http2Connection:
         target = join_address(self._host, self._port)
         try:
-            connection = self._protocol()
+            connection = Http2Connection(self._options, identify=partial(identify, tls=self._tls))
             async with asyncio.timeout(self._timeout):
                 await self._dial(connection)
         except ssl.SSLCertVerificationError as error:
-            reason = await explain(error, self._host, self._port, self._tls.current()) if self._tls else ""
+            reason = ""
+            if self._tls is not None:
+                material = self._tls.current()
+                reason = refusal(
+                    error, material, await untrusted_chain(error, self._host, self._port, material)
+                )
             raise StreamClosed(
                 StatusCode.UNAUTHENTICATED, f"the certificate of {target} is refused: {reason}"
             ) from None
@@ -277,9 +283,6 @@ class Http2Channel:
             turns=self._turns,
             relay=self._relay,
         )
-
-    def _protocol(self) -> Http2Connection:
-        return Http2Connection(self._options, identify=lambda transport: identify(transport, self._tls))
 
 
 async def _wait_closed(connection: Http2Connection) -> None:

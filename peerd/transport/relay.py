@@ -9,6 +9,7 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
+from functools import lru_cache
 
 from peerd.transport.address import join_address
 from peerd.transport.tasks import first_of
@@ -28,7 +29,6 @@ class Relay:
         self._proxies: dict[tuple[str, int], str] = {}  # their identities; the first is tried first
         self._hosts: dict[str, list[str]] = {}  # their IP addresses
         self._tasks: set[asyncio.Task[None]] = set()
-        self._cached: tuple[TlsMaterial, ssl.SSLContext] | None = None
 
     def configure(self, proxies: Mapping[tuple[str, int], str], hosts: Iterable[str]) -> None:
         """*hosts* are the IP addresses and host names whose connections take a proxy."""
@@ -75,7 +75,7 @@ class Relay:
         for address, identity in list(self._proxies.items()):
             with suppress(OSError):
                 async with asyncio.timeout(_PROXY_SECONDS):
-                    reader, writer = await asyncio.open_connection(*address, ssl=self._context(material))
+                    reader, writer = await asyncio.open_connection(*address, ssl=_context(material))
                 with suppress(TlsError):
                     if identity in peer_certificate(writer.get_extra_info("ssl_object"), material).uris:
                         return reader, writer
@@ -84,11 +84,12 @@ class Relay:
                 self._proxies[address] = self._proxies.pop(address)
         return None
 
-    def _context(self, material: TlsMaterial) -> ssl.SSLContext:
-        if self._cached is None or self._cached[0] is not material:
-            self._cached = material, client_context(material)
-            self._cached[1].set_alpn_protocols(["http/1.1"])
-        return self._cached[1]
+
+@lru_cache(maxsize=1)
+def _context(material: TlsMaterial) -> ssl.SSLContext:
+    context = client_context(material)
+    context.set_alpn_protocols(["http/1.1"])
+    return context
 
 
 async def _request(proxy: _Streams, authority: str) -> None:

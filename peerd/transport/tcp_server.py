@@ -22,9 +22,9 @@ class TcpServer:
     def open(self) -> int:
         return len(self._connections)
 
-    async def start(self, host: str | None, port: int, *, limit: int = 64 * 1024) -> tuple[str, int]:
-        """Start listening, and return the bound address. *limit* is for `StreamReader`. Raises OSError."""
-        self._server = await asyncio.start_server(self._accept, host, port, limit=limit)
+    async def start(self, host: str | None, port: int) -> tuple[str, int]:
+        """Start listening, and return the bound address. Raises OSError."""
+        self._server = await asyncio.start_server(self._accept, host, port)
         address: tuple[str, int] = self._server.sockets[0].getsockname()[:2]
         return address
 

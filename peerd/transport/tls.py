@@ -13,6 +13,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import lru_cache
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
@@ -48,7 +49,7 @@ class TlsMaterial:
     certificate_chain: bytes
     private_key: bytes = field(repr=False)
     roots: bytes
-    roots_by_trust_domain: Mapping[str, bytes] = field(default_factory=dict)
+    roots_by_trust_domain: Mapping[str, bytes] = field(default_factory=dict, hash=False)
 
     def all_roots(self) -> bytes:
         return b"\n".join(dict.fromkeys((self.roots, *self.roots_by_trust_domain.values())))
@@ -72,37 +73,31 @@ class FixedTls:
 
 
 def server_context(
-    source: TlsSource, refused: Callable[[str], None], *, mutual: bool = True, report: bool = True
+    source: TlsSource, refused: Callable[[str], None], *, mutual: bool = True
 ) -> ssl.SSLContext:
     """Return a server context that uses the newest material from *source*, without a restart.
 
     With *mutual*, clients need a certificate. The context uses ALPN h2. It issues no session tickets, because
     a resumed session would not be checked against rotated certificates and roots. If *source* later returns
-    invalid material, *refused* receives the error, and the last valid material stays in use. With *report*,
-    *refused* also receives the reason for each failed handshake, which the TLS of event loops keeps silent.
+    invalid material, *refused* receives the error, and the last valid material stays in use.
 
     Raises TlsError: the present material cannot be loaded.
     """
-    current = _CurrentContext(source, refused, mutual=mutual)
-    outer = current.get()
-
-    class Reporting(ssl.SSLObject):
-        def do_handshake(self) -> None:
-            try:
-                super().do_handshake()
-            except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
-                raise
-            except ssl.SSLError as error:
-                refused(handshake_failure(error, source.current()))
-                raise
+    material = source.current()
+    outer = current = named_context(material, mutual=mutual)
 
     def choose(connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext) -> None:
         # Called for every ClientHello, even without a server name.
-        connection.context = current.get()
+        nonlocal material, current
+        if (newest := source.current()) is not material:
+            material = newest
+            try:
+                current = named_context(material, mutual=mutual)
+            except TlsError as error:
+                refused(f"the last good certificate stays: {error}")
+        connection.context = current
 
     outer.sni_callback = choose
-    if report:
-        outer.sslobject_class = Reporting
     return outer
 
 
@@ -121,12 +116,9 @@ def context_by_name(choose: Callable[[str], ssl.SSLContext | None]) -> ssl.SSLCo
     return outer
 
 
-def named_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Return a server's context that asks for no client certificate.
-
-    Raises TlsError if *material* is unusable.
-    """
-    context = _empty_server_context(mutual=False)
+def named_context(material: TlsMaterial, *, mutual: bool = False) -> ssl.SSLContext:
+    """Return a server's context for one certificate. Raises TlsError if *material* is unusable."""
+    context = _empty_server_context(mutual=mutual)
     _load(context, material)
     return context
 
@@ -162,18 +154,10 @@ def client_context(material: TlsMaterial) -> ssl.SSLContext:
     return context
 
 
-_contexts: list[tuple[TlsMaterial, ssl.SSLContext]] = []
-
-
+@lru_cache(maxsize=2)
 def shared_client_context(material: TlsMaterial) -> ssl.SSLContext:
     """All links share one context: a context needs 100 KiB, and there may be 1,000 links. Raises TlsError."""
-    for owner, context in _contexts:
-        if owner is material:
-            return context
-    context = client_context(material)
-    _contexts.insert(0, (material, context))
-    del _contexts[2:]
-    return context
+    return client_context(material)
 
 
 def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMaterial) -> PeerCertificate:
@@ -211,9 +195,7 @@ def _checked(
     leaf, anchor = chain[0], chain[-1]
     if is_ca(leaf):
         raise TlsError("the far end's certificate is itself a CA; it must be a leaf that a CA has issued")
-    names = extension(leaf, x509.SubjectAlternativeName)
-    uris = () if names is None else tuple(names.get_values_for_type(x509.UniformResourceIdentifier))
-    uris = uris[:1] if first_uri else uris
+    uris = uris_of(leaf)[:1] if first_uri else uris_of(leaf)
     if len(uris) > 1:
         # An X.509 SVID has exactly one URI. With several, a check of one URI would miss the others.
         raise TlsError(f"the far end's certificate names several identities: {', '.join(uris)}")
@@ -259,36 +241,16 @@ def refusal(
     )
 
 
+def uris_of(certificate: x509.Certificate) -> tuple[str, ...]:
+    names = extension(certificate, x509.SubjectAlternativeName)
+    return () if names is None else tuple(names.get_values_for_type(x509.UniformResourceIdentifier))
+
+
 def has_spiffe_id(certificate: x509.Certificate) -> bool:
     try:
-        names = extension(certificate, x509.SubjectAlternativeName)
+        return any(uri.startswith("spiffe://") for uri in uris_of(certificate))
     except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):  # it is not verified
         return False
-    uris = () if names is None else names.get_values_for_type(x509.UniformResourceIdentifier)
-    return any(uri.startswith("spiffe://") for uri in uris)
-
-
-class _CurrentContext:
-    def __init__(self, source: TlsSource, refused: Callable[[str], None], *, mutual: bool) -> None:
-        self._mutual = mutual
-        self._source = source
-        self._refused = refused
-        self._material: TlsMaterial | None = None
-        self._context: ssl.SSLContext | None = None
-
-    def get(self) -> ssl.SSLContext:
-        material = self._source.current()
-        if self._context is None or material is not self._material:
-            context = _empty_server_context(mutual=self._mutual)
-            try:
-                _load(context, material)
-            except TlsError as error:
-                if self._context is None:
-                    raise
-                self._refused(f"the last good certificate stays: {error}")
-                context = self._context
-            self._context, self._material = context, material
-        return self._context
 
 
 def _load(context: ssl.SSLContext, material: TlsMaterial) -> None:
@@ -377,11 +339,6 @@ def _check_anchor(uri: str, anchor: x509.Certificate, material: TlsMaterial) -> 
             f"the far end's certificate for {uri!r} was signed under {anchor.subject.rfc4514_string()!r},"
             f" which is not a root of trust domain {domain!r}"
         )
-
-
-async def explain(error: ssl.SSLCertVerificationError, host: str, port: int, material: TlsMaterial) -> str:
-    """Return why a server's certificate is refused. May connect again to get the untrusted root's name."""
-    return refusal(error, material, await untrusted_chain(error, host, port, material))
 
 
 async def untrusted_chain(

@@ -18,7 +18,7 @@ from tests.support.builders.mesh_certs import Authority
 
 OURS = FixedTls(Authority("east", Authority("root")).leaf())
 UNTRUSTED = Authority("other").leaf(roots=OURS.current().roots)
-SERVERS = [server_context(OURS, print, mutual=mutual, report=False) for mutual in (True, False)]
+SERVERS = [server_context(OURS, print, mutual=mutual) for mutual in (True, False)]
 CLIENTS = [client_context(each) for each in (OURS.current(), UNTRUSTED, OURS.current())]
 CLIENTS[2].minimum_version = CLIENTS[2].maximum_version = ssl.TLSVersion.TLSv1_2
 PASS, WRITE, CHANGE, ADD, CLOSE, END, NOTHING, FULL, WAIT = range(9)  # the steps of a script

@@ -16,6 +16,7 @@ from peerd.transport.tls import (
     TlsError,
     TlsMaterial,
     client_context,
+    handshake_failure,
     peer_certificate,
     public_key_sha256,
     server_context,
@@ -61,6 +62,20 @@ def west(root):
 async def listener(east):
     listener = Listener(material(east))
     context = server_context(listener, listener.refused.append)
+
+    class Reporting(ssl.SSLObject):
+        """The TLS of event loops does not say why a handshake has failed."""
+
+        def do_handshake(self):
+            try:
+                super().do_handshake()
+            except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                raise
+            except ssl.SSLError as error:
+                listener.refused.append(handshake_failure(error, listener.material))
+                raise
+
+    context.sslobject_class = Reporting
     server = await asyncio.start_server(listener.greet, "127.0.0.1", 0, ssl=context)
     listener.port = server.sockets[0].getsockname()[1]
     yield listener
