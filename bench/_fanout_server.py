@@ -91,7 +91,7 @@ class Peerd:
     def counts(self) -> Command:
         return {
             "pushes": sum(self.registry.pushes.values()),
-            "bytes": sum(self.registry.pushed_bytes.values()),
+            "bytes": int(sum(each.sum for each in self.registry.push_sizes.values())),
         }
 
 

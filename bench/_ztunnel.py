@@ -7,8 +7,8 @@ import time
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD
 from peerd.transport.base import StreamClosed
 from peerd.transport.grpcaio import GrpcChannel
-from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import DeltaResponse, Node
+from tests.support.fakes.delta_client import DeltaClient
 
 
 class Ztunnel:

@@ -12,8 +12,7 @@ from peerd.transport.base import ClientStream, StreamClosed
 from peerd.transport.grpcaio import GrpcChannel
 from peerd.transport.tasks import cancel_all
 from peerd.xds.core.address import decode_address
-from peerd.xds.core.client import DeltaClient
-from peerd.xds.core.messages import DeltaResponse, Node
+from peerd.xds.core.messages import DeltaResponse, Node, delta_ack, delta_request, parse_delta_response
 
 
 class Ztunnel:
@@ -32,7 +31,7 @@ class Ztunnel:
         self._cluster = cluster
         self._token = token
         self._channel = GrpcChannel(target, roots=roots, server_name="istiod.istio-system.svc")
-        node = Node(
+        self._node = Node(
             id="ztunnel~10.244.0.11~ztunnel-1.istio-system~istio-system.svc.cluster.local",
             metadata={
                 "NAME": "ztunnel-1",
@@ -43,7 +42,8 @@ class Ztunnel:
                 "ISTIO_VERSION": "demo",
             },
         )
-        self._machine = DeltaClient((ADDRESS, AUTHORIZATION), node)
+        self._versions: dict[str, dict[str, str]] = {ADDRESS: {}, AUTHORIZATION: {}}  # by type and name
+        self._unanswered: set[str] = set()
         self._stream: ClientStream | None = None
         self._reader: asyncio.Task[None] | None = None
         self._changed = asyncio.Condition()
@@ -62,15 +62,15 @@ class Ztunnel:
         try:
             async with asyncio.timeout(seconds):
                 self._stream = await self._channel.open(DELTA_METHOD, metadata)
-                for request in self._machine.start():
-                    await self._stream.send(request)
+                for type_url, versions in self._versions.items():
+                    await self._stream.send(delta_request(type_url, versions=versions, node=self._node))
         except (StreamClosed, TimeoutError) as error:
             reason = str(error) or "no answer in time"
             raise DemoError(f"{self._cluster}: its ztunnel could not connect: {reason}") from error
-        self.ended = ""
+        self.ended, self._unanswered = "", set(self._versions)
         self._reader = asyncio.create_task(self._read(self._stream))
         await self.until(
-            lambda: self._machine.ready(ADDRESS) and self._machine.ready(AUTHORIZATION),
+            lambda: not self._unanswered,
             seconds,
             "the first Address response and the first Authorization response",
         )
@@ -99,7 +99,7 @@ class Ztunnel:
     async def _read(self, stream: ClientStream) -> None:
         try:
             while (raw := await stream.receive()) is not None:
-                await stream.send(self._take(self._machine.receive(raw)))
+                await stream.send(self._take(parse_delta_response(raw)))
                 async with self._changed:
                     self._changed.notify_all()
             self.ended = "closed by peerd"
@@ -125,7 +125,12 @@ class Ztunnel:
                 if self.workloads.pop(name, None) is None:
                     self.services.pop(name, None)
                 self.changed_at[name] = time.monotonic()
-        return self._machine.accept(response)
+        versions = self._versions[response.type_url]
+        versions |= {resource.name: resource.version for resource in response.resources}
+        for name in response.removed:
+            versions.pop(name, None)
+        self._unanswered.discard(response.type_url)
+        return delta_ack(response.type_url, response.nonce)
 
     def endpoints(self, service: str) -> list[Workload]:
         """Return a service's workloads, sorted by uid. *service* is its resource name."""

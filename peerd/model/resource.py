@@ -97,8 +97,6 @@ class Frame(Record, frozen=True):
     # A client is at this revision after it applies this frame and the earlier frames of the response. A
     # response has several frames if it is too large for one message.
     revision: int
-    resources: int  # number of resources in the message
-    removals: int  # number of removed names in the message
     needs: frozenset[Feature] = frozenset()  # of all resources in the response
 
 

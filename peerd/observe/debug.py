@@ -30,7 +30,8 @@ from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, SHORT_NAMES
 from peerd.model.routing import Affected, PathQuality
 from peerd.peering.peers import PeerSnapshot
 from peerd.status.gateway_conditions import Path
-from peerd.xds.connections import HistogramView, TypeView
+from peerd.xds.connections import HistogramView
+from peerd.xds.core.replies import TypeView
 
 
 class StreamView(Record, frozen=True):

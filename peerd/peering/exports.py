@@ -130,7 +130,7 @@ class PeerExports:
             ResourceChange(PEER_INFO, PEER_INFO_NAME, encode_peer_info(info)),
             ResourceChange(SEGMENT, segment.name, encode_segment(segment)),
         ]
-        if previous is not None and previous.segment != info.segment:
+        if previous is not None and (previous.segment or "default") != segment.name:
             changes.append(ResourceChange(SEGMENT, previous.segment or "default", None))
         self._commit_to_all(changes)
 

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from random import Random
 from zlib import crc32
 
@@ -16,7 +16,7 @@ from peerd.model.clock import Clock
 from peerd.model.federation import Answers, HostPort, RemotePeer
 from peerd.model.gateway_history import host_port
 from peerd.model.identity import PeerRefusedError
-from peerd.model.resource import DELTA_METHOD, MEMBER, PEER_INFO, VIEW
+from peerd.model.resource import MEMBER, PEER_INFO, VIEW
 from peerd.model.retry import Backoff, TokenBucket
 from peerd.peering.access import is_barred
 from peerd.peering.core.heartbeat import HeartbeatClient, HeartbeatRules
@@ -36,7 +36,6 @@ from peerd.peering.targets import (
     Target,
     Targets,
     dial_until_open,
-    resolve_host,
     resolver_of_announced,
 )
 from peerd.transport.base import Channel, ClientStream, PeerCertificate, StatusCode, StreamClosed
@@ -73,14 +72,6 @@ class _LostError(Exception):
     """The connection ended. The message says why, or is empty if the peer closed the connection normally."""
 
 
-async def _no_derivation() -> None:
-    """Return at once."""
-
-
-async def _open_data_stream(channel: Channel, _remote: RemotePeer, hello: Hello) -> ClientStream:
-    return await channel.open(DELTA_METHOD, hello.metadata())
-
-
 @dataclass(kw_only=True)
 class LinkParts:
     """What all links share.
@@ -98,19 +89,19 @@ class LinkParts:
     table: PeerTable
     clock: Clock
     source: Random
-    resolve: Resolve = resolve_host
-    owner: Callable[[bytes], str] = lambda _address: ""
-    rules: HeartbeatRules = field(default_factory=HeartbeatRules)
-    derived: Callable[[], Awaitable[None]] = _no_derivation
-    publish: Callable[[], Awaitable[None]] | None = None
-    automatic: bool = False
-    trusting: Trusting = lambda _certificate: nullcontext()
-    open: Callable[[Channel, RemotePeer, Hello], Awaitable[ClientStream]] = _open_data_stream
+    resolve: Resolve
+    owner: Callable[[bytes], str]
+    rules: HeartbeatRules
+    derived: Callable[[], Awaitable[None]]
+    publish: Callable[[], Awaitable[None]]
+    automatic: bool
+    trusting: Trusting
+    open: Callable[[Channel, RemotePeer, Hello], Awaitable[ClientStream]]
 
     def __post_init__(self) -> None:
         self.resolve_announced = resolver_of_announced(self.resolve, self.owner)
         self.syncs = Syncs()
-        self.rounds = Rounds(self.publish or self.derived)  # after a link's first sync, for small messages
+        self.rounds = Rounds(self.publish)  # after a link's first sync, for small messages
         self.discovery = DiscoveryPeers(self.source) if self.automatic else None
 
 
@@ -129,12 +120,12 @@ class PeerLink:
         # checked like announced addresses.
         resolve = parts.resolve_announced if remote.automatic else parts.resolve
         self.targets = Targets(remote, resolve, parts.resolve_announced)
-        self._entry = parts.table.attach(remote.key)
+        self._table = parts.table
+        self._row = parts.table.attach(remote.key)
         self._backoff = Backoff(parts.source, first=RETRY_FIRST, longest=RETRY_LONGEST, least=0.0)
         self._pending = 0  # changes that wait for derivation
         self._work = Slice()
         self._log = log.bind(peer=str(remote.key), cluster=remote.cluster or None)
-        self._attempts = 0  # since the last healthy connection
         self._retry_now = asyncio.Event()
         # State of the present connection:
         self._address = ""
@@ -159,14 +150,14 @@ class PeerLink:
                 await self._connect_once()
             except PeerIsSelfError:
                 if not self.targets.announced:
-                    self._entry.fire(PeerEvent.SELF)
+                    self._table.report(self._row, PeerEvent.SELF)
                     self._log.info("peer_is_this_cluster", address=self._address)
                     return
                 self.targets.refused = self._address
                 self._ended(PeerEvent.REFUSED, f"{self._address} now leads to our own cluster")
             except PeerRefusedError as error:
                 self.targets.refused = self._address
-                self._entry.set_refused(self._shown)
+                self._row.refused = self._shown
                 self._ended(PeerEvent.REFUSED, str(error))
             except PeerProtocolError as error:
                 self._ended(PeerEvent.LOST, f"protocol: {error}")
@@ -194,7 +185,7 @@ class PeerLink:
         return self._address or ",".join(self._remote.addresses)
 
     def _ended(self, event: PeerEvent, error: str) -> None:
-        self._entry.fire(event, error)
+        self._table.report(self._row, event, error)
         if not error:
             self._log.info("peer_went_away", target=self._target)
         elif event is PeerEvent.REFUSED:
@@ -206,9 +197,11 @@ class PeerLink:
 
     async def _wait(self) -> None:
         wait = self._backoff.next()
-        self._attempts += 1
-        self._entry.set_attempts(self._attempts, self._clock.time() + wait)
-        self._log.info("peer_retry", target=self._target, wait_seconds=round(wait, 1), attempt=self._attempts)
+        self._row.attempts += 1
+        self._row.next_attempt = self._clock.time() + wait
+        self._log.info(
+            "peer_retry", target=self._target, wait_seconds=round(wait, 1), attempt=self._row.attempts
+        )
         self._retry_now.clear()
         if await is_set_within(self._retry_now, wait):
             self._log.info("peer_dialled_back")
@@ -294,7 +287,7 @@ class PeerLink:
         self._accepted = False
         self._issuer = "" if stream.certificate is None else stream.certificate.issuer_key_sha256
         closed = self._importer.connection_opened(self._key, self._issuer)
-        self._entry.fire(PeerEvent.OPENED)
+        self._table.report(self._row, PeerEvent.OPENED)
         self._was_connected = True
         self._log.info("peer_connected", target=self._address)
         # If several tasks fail at once, the error of the earliest task in this list is reported. The data
@@ -340,7 +333,7 @@ class PeerLink:
             if settled.synced and delivery.type_url == PEER_INFO:
                 self._importer.check_peer(self._key)
                 self._accepted = True
-                self._entry.set_refused(None)
+                self._row.refused = None
                 self._importer.histories.answered_control(self._remote, self._answers())
                 if self._last_alive:
                     self._importer.heartbeat(self._key, self._last_alive)
@@ -348,7 +341,7 @@ class PeerLink:
                 self._importer.set_barred(self._key, barred=False)
             if settled.synced and session.in_sync:
                 self._importer.mark_synced(self._key)
-                self._entry.fire(PeerEvent.SYNCED)
+                self._table.report(self._row, PeerEvent.SYNCED)
                 if not was_in_sync:
                     services = self._importer.counts(self._key).services
                     self._log.info("peer_synced", target=self._address, services=services)
@@ -466,23 +459,20 @@ class PeerLink:
             # different cluster at the peer's address.
             if self._accepted:
                 self._importer.heartbeat(self._key, self._last_alive)
-                self._entry.set_totals(totals)
+                self._row.totals = totals
             # A connection counts as healthy once it has lasted for about one heartbeat interval.
             if not self._first_answer:
                 self._first_answer = now
-            elif now - self._first_answer >= self._parts.rules.interval / 2 and self._attempts:
+            elif now - self._first_answer >= self._parts.rules.interval / 2 and self._row.attempts:
                 self._backoff.reset()
-                self._attempts = 0
-                self._entry.set_attempts(0, 0.0)
+                self._row.attempts, self._row.next_attempt = 0, 0.0
 
     def _update_traffic(self, session: PeerSession, heartbeats: HeartbeatClient) -> None:
-        self._entry.set_traffic(
-            PeerTraffic(
-                address=self._address,
-                received_bytes=session.received_bytes,
-                sent_bytes=session.sent_bytes,
-                round_trip=heartbeats.round_trip,
-                epoch=session.epoch,
-                issuer=self._issuer,
-            )
+        self._row.traffic = PeerTraffic(
+            address=self._address,
+            received_bytes=session.received_bytes,
+            sent_bytes=session.sent_bytes,
+            round_trip=heartbeats.round_trip,
+            epoch=session.epoch,
+            issuer=self._issuer,
         )

@@ -1,7 +1,7 @@
 """The table of dialled peers, for status, metrics and conditions."""
 
 from collections.abc import Callable, Iterator
-from functools import partial
+from dataclasses import dataclass, field, replace
 
 from peerd.model.clock import Clock
 from peerd.model.federation import RemotePeer
@@ -52,49 +52,17 @@ class PeerSnapshot(Record, frozen=True):
         return self.counts.info.cluster if self.counts.info is not None else self.remote.cluster
 
 
-class _Row:
-    def __init__(self, remote: RemotePeer, status: PeerStatus) -> None:
-        self.remote = remote
-        self.status = status
-        self.traffic = PeerTraffic()
-        self.attempts = 0
-        self.next_attempt = 0.0
-        self.refused: PeerCertificate | None = None
-        self.totals: EncodedTotals | None = None
-        self.entry: PeerEntry | None = None
+@dataclass(slots=True, eq=False)
+class PeerRow:
+    """The state of one peer. Its link writes the figures; `PeerSnapshot` explains them."""
 
-
-class PeerEntry:
-    """Lets one link write to its row. Once another link owns the row, the first link's writes are ignored."""
-
-    def __init__(self, row: _Row, fire: Callable[[PeerEvent, str], None]) -> None:
-        self._row = row
-        self._fire = fire
-
-    def fire(self, event: PeerEvent, error: str = "") -> None:
-        if self._owns_row:
-            self._fire(event, error)
-
-    def set_traffic(self, traffic: PeerTraffic) -> None:
-        if self._owns_row:
-            self._row.traffic = traffic
-
-    def set_refused(self, certificate: PeerCertificate | None) -> None:
-        if self._owns_row:
-            self._row.refused = certificate
-
-    def set_totals(self, totals: EncodedTotals | None) -> None:
-        if self._owns_row:
-            self._row.totals = totals
-
-    def set_attempts(self, attempts: int, next_attempt: float) -> None:
-        """*next_attempt* is a wall-clock time; 0 means now."""
-        if self._owns_row:
-            self._row.attempts, self._row.next_attempt = attempts, next_attempt
-
-    @property
-    def _owns_row(self) -> bool:
-        return self._row.entry is self
+    remote: RemotePeer
+    status: PeerStatus
+    traffic: PeerTraffic = field(default_factory=PeerTraffic)
+    attempts: int = 0
+    next_attempt: float = 0.0
+    refused: PeerCertificate | None = None
+    totals: EncodedTotals | None = None
 
 
 class PeerTable:
@@ -106,7 +74,7 @@ class PeerTable:
         self._importer = importer
         self._clock = clock
         self._changed = changed or (lambda _key: None)
-        self._rows: dict[ObjectKey, _Row] = {}
+        self._rows: dict[ObjectKey, PeerRow] = {}
         self.changes = 0
         """Counts the changes to Gateways, to statuses and to the announcements of peers."""
 
@@ -114,15 +82,13 @@ class PeerTable:
         row = self._rows.get(remote.key)
         if row is None:
             state = PeerState.SELF if remote.self_peer else PeerState.CONNECTING
-            self._rows[remote.key] = _Row(remote, PeerStatus(state, self._clock.time()))
+            self._rows[remote.key] = PeerRow(remote, PeerStatus(state, self._clock.time()))
         else:
             row.remote = remote
         self._note(remote.key)
 
     def drop(self, key: ObjectKey) -> None:
-        row = self._rows.pop(key, None)
-        if row is not None:
-            row.entry = None
+        if self._rows.pop(key, None) is not None:
             self._note(key)
 
     def fire(self, key: ObjectKey, event: PeerEvent, error: str = "") -> None:
@@ -135,16 +101,20 @@ class PeerTable:
     def state(self, key: ObjectKey) -> PeerState:
         return self._rows[key].status.state
 
-    def attach(self, key: ObjectKey) -> PeerEntry:
-        """Reset the figures of a row and let a new link write to it."""
-        row = self._rows[key]
-        row.entry = PeerEntry(row, partial(self.fire, key))
-        row.traffic, row.attempts, row.next_attempt, row.refused = PeerTraffic(), 0, 0.0, None
-        row.totals = None
-        return row.entry
+    def attach(self, key: ObjectKey) -> PeerRow:
+        """Return a row without figures for a new link. It replaces the row that an earlier link writes to."""
+        before = self._rows[key]
+        row = self._rows[key] = PeerRow(before.remote, before.status)
+        return row
 
     def detach(self, key: ObjectKey) -> None:
-        self._rows[key].entry = None
+        """Keep the figures of a link that is stopping, and ignore what it writes from now on."""
+        self._rows[key] = replace(self._rows[key])
+
+    def report(self, row: PeerRow, event: PeerEvent, error: str = "") -> None:
+        """Like `fire`, for the link that got *row*. Do nothing if that link has been stopped."""
+        if self._rows.get(row.remote.key) is row:
+            self.fire(row.remote.key, event, error)
 
     def remotes(self) -> tuple[RemotePeer, ...]:
         return tuple(row.remote for row in self._rows.values())
@@ -158,13 +128,8 @@ class PeerTable:
 
     def row(self, key: ObjectKey) -> PeerSnapshot | None:
         row = self._rows.get(key)
-        return None if row is None else self._snapshot(key, row)
-
-    def _note(self, key: ObjectKey) -> None:
-        self.changes += 1
-        self._changed(key)
-
-    def _snapshot(self, key: ObjectKey, row: _Row) -> PeerSnapshot:
+        if row is None:
+            return None
         return PeerSnapshot(
             key=key,
             remote=row.remote,
@@ -176,3 +141,7 @@ class PeerTable:
             refused=row.refused,
             totals=row.totals,
         )
+
+    def _note(self, key: ObjectKey) -> None:
+        self.changes += 1
+        self._changed(key)

@@ -50,8 +50,7 @@ class ImportJournal(ImportStorage):
     def __init__(self, path: Path, disk: Disk = DISK) -> None:
         self._log = KeyedLog(path, disk=disk)
         self._heartbeats: dict[ObjectKey, float] = {}
-        self._complete: set[ObjectKey] = set()
-        self._notes: set[tuple[ObjectKey, str]] = set()  # the stored entries _HISTORY and _ORIGIN
+        self._notes: set[tuple[ObjectKey, str]] = set()  # the stored entries _COMPLETE, _HISTORY and _ORIGIN
         self._failing = False
         self._dirty = asyncio.Event()
 
@@ -67,7 +66,7 @@ class ImportJournal(ImportStorage):
                 if name == _HEARTBEAT:
                     self._heartbeats[key] = msgspec.msgpack.decode(value, type=float)
                 elif name == _COMPLETE:
-                    self._complete.add(key)
+                    self._notes.add((key, name))
                 elif name == _HISTORY:
                     self._notes.add((key, name))
                     history = _decode_note(value, GatewayHistory) or history
@@ -78,7 +77,7 @@ class ImportJournal(ImportStorage):
                     type_url, _, resource = name.partition("\0")
                     version, payload = msgspec.msgpack.decode(value, type=tuple[str, bytes])
                     resources.append(StoredResource(key, type_url, resource, version, payload))
-            heartbeat, complete = self._heartbeats.get(key, 0.0), key in self._complete
+            heartbeat, complete = self._heartbeats.get(key, 0.0), _COMPLETE in entries
             peers.append(StoredPeer(key, heartbeat, tuple(resources), complete, history, origin))
         return peers
 
@@ -101,13 +100,13 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     def set_complete(self, peer: ObjectKey, *, complete: bool) -> None:
-        if complete is (peer in self._complete):
+        if complete is ((peer, _COMPLETE) in self._notes):
             return
         if complete:
-            self._complete.add(peer)
+            self._notes.add((peer, _COMPLETE))
             self._log.put(str(peer), _COMPLETE, b"", replaces=False)
         else:
-            self._complete.discard(peer)
+            self._notes.discard((peer, _COMPLETE))
             self._log.delete(str(peer), _COMPLETE)
         self._dirty.set()
 
@@ -124,11 +123,10 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     def forget(self, peer: ObjectKey, resources: int) -> None:
-        others = (self._heartbeats.pop(peer, None) is not None) + (peer in self._complete)
-        notes = self._notes & {(peer, _HISTORY), (peer, _ORIGIN)}
-        self._complete.discard(peer)
+        heartbeats = self._heartbeats.pop(peer, None) is not None
+        notes = self._notes & {(peer, name) for name in (_COMPLETE, _HISTORY, _ORIGIN)}
         self._notes -= notes
-        self._log.forget(str(peer), resources + others + len(notes))
+        self._log.forget(str(peer), resources + heartbeats + len(notes))
         self._dirty.set()
 
     async def run(self) -> None:
@@ -141,11 +139,8 @@ class ImportJournal(ImportStorage):
             if self._log.mostly_history:
                 await self._compact()
 
-    def flush(self, *, sync: bool = True) -> None:
-        """Write now; with *sync*, wait for the disk. A failure is logged once, and `run` tries again."""
-        self._flush(sync=sync)
-
-    def _flush(self, *, sync: bool, at_most: int | None = None) -> bool:
+    def flush(self, *, sync: bool = True, at_most: int | None = None) -> bool:
+        """Write now, and return whether that worked. A failure is logged once, and `run` tries again."""
         try:
             self._log.flush(sync=sync, at_most=at_most)
         except StateError as error:
@@ -161,7 +156,7 @@ class ImportJournal(ImportStorage):
         return not self._failing
 
     def _flushing(self) -> Generator[None, None, None]:
-        while self._flush(sync=False, at_most=_WRITE_BATCH) and self._log.dirty:
+        while self.flush(sync=False, at_most=_WRITE_BATCH) and self._log.dirty:
             yield
 
     def close(self) -> None:

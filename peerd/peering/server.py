@@ -32,9 +32,10 @@ from peerd.peering.shares import Places
 from peerd.transport.address import host_of
 from peerd.transport.base import Allowance, Handler, PeerCertificate, StatusCode, Stream, StreamClosed
 from peerd.transport.log_limit import LogLimit
-from peerd.xds.connections import ConnectionRegistry, TypeView, type_views
+from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.messages import ProtocolError
 from peerd.xds.core.names import Interest
+from peerd.xds.core.replies import TypeView
 from peerd.xds.core.server import DeltaServer, Outgoing
 from peerd.xds.stream import DeltaStream
 
@@ -119,7 +120,7 @@ class _Session(DeltaStream):
 def _type_views(server: DeltaServer, clock: Clock) -> tuple[TypeView, ...]:
     return tuple(
         msgspec.structs.replace(view, type_url=_SHOWN[view.type_url])
-        for view in type_views(server.statuses(), clock)
+        for view in server.statuses(clock.time() - clock.monotonic())
         if view.type_url in _SHOWN
     )
 
@@ -276,6 +277,7 @@ class PeerService:
     async def _serve(self, stream: Stream, hello: Hello, certificate: PeerCertificate) -> None:
         if self._on_our_network(hello):
             await self._exports.encode_workloads()
+            self._admit(stream)  # `authorize_again` has missed this stream during the wait
         session = self._open_session(hello, certificate, stream)
         log.info("peer_accepted", cluster=hello.cluster, instance=hello.instance, remote=stream.remote)
         self._accepted(hello.cluster)

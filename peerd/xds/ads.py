@@ -19,7 +19,7 @@ from peerd.transport.base import Handler, StatusCode, Stream, StreamClosed
 from peerd.transport.log_limit import LogLimit
 from peerd.transport.tasks import Slice, cancel_all
 from peerd.xds.admission import Admission, AdmissionLimits, FirstAnswers, memory_bound, resident_bytes
-from peerd.xds.connections import ConnectionRegistry, check_node, type_views
+from peerd.xds.connections import ConnectionRegistry, check_node
 from peerd.xds.core.messages import DeltaRequest, Node
 from peerd.xds.core.names import Interest
 from peerd.xds.core.rules import NOTHING_WITHHELD, TypeRules, Withheld
@@ -250,14 +250,14 @@ class AdsStream(DeltaStream):
             service.interest,
             ack_overdue=ACK_OVERDUE_S,
             write_deadline=WRITE_DEADLINE_S,
-            stale=service.registry.count_stale_nonce,
         )
         super().__init__(stream, machine, service.clock, service.large_requests)
         self._service = service
         self._caller = caller
         self._lacks: Lacks | None = None  # None until the client asks for a type of ztunnels
+        clock = service.clock
         self.connection = service.registry.add(
-            caller, stream.remote, service.clock.time(), lambda: type_views(machine.statuses(), service.clock)
+            caller, stream.remote, clock.time(), lambda: machine.statuses(clock.time() - clock.monotonic())
         )
 
     def check_request(self, request: DeltaRequest) -> None:

@@ -3,17 +3,16 @@
 import itertools
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import accumulate
 
 from peerd.model.address import parse_ip
-from peerd.model.clock import Clock
 from peerd.model.identity import Caller, CallerKind
 from peerd.model.record import Record
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.messages import Node
-from peerd.xds.core.replies import TypeStatus
+from peerd.xds.core.replies import TypeView
 
 
 class HistogramView(Record, frozen=True):
@@ -43,53 +42,6 @@ class Histogram:
     def view(self) -> HistogramView:
         totals = list(accumulate(self._counts))
         return HistogramView(tuple(zip(self._bounds, totals, strict=False)), totals[-1], self.sum)
-
-
-class TypeView(Record, frozen=True):
-    """One subscription, for debug pages.
-
-    Nonces are empty at first. Times are seconds since 1970, and 0 means never.
-    `type_url` is the type that istioctl shows. For peers it is the text `FSDS` or `SGDS` (decision D19).
-    `rejected` has pairs of resource name and reason. As long as any resource is rejected, `error` holds the
-    text of the last NACK.
-    """
-
-    type_url: str
-    sent: str = ""
-    sent_at: float = 0.0
-    acked: str = ""
-    error: str = ""
-    error_at: float = 0.0
-    rejected: tuple[tuple[str, str], ...] = ()
-
-    @property
-    def status(self) -> str:
-        """ERROR, NOT_SENT, SYNCED or STALE, by istiod's rule (wire-contract §5.6)."""
-        if self.error:
-            return "ERROR"
-        if not self.sent:
-            return "NOT_SENT"
-        return "SYNCED" if self.acked == self.sent else "STALE"
-
-
-def type_views(statuses: Iterable[TypeStatus], clock: Clock) -> tuple[TypeView, ...]:
-    offset = clock.time() - clock.monotonic()
-
-    def wall(moment: float | None) -> float:
-        return 0.0 if moment is None else moment + offset
-
-    return tuple(
-        TypeView(
-            status.type_url,
-            status.sent,
-            wall(status.sent_at),
-            status.acked,
-            status.error,
-            wall(status.error_at),
-            status.rejections,
-        )
-        for status in statuses
-    )
 
 
 @dataclass(slots=True, eq=False)
@@ -129,7 +81,6 @@ class ConnectionRegistry:
         self.rejects: Counter[str] = Counter()
         self.refused: Counter[str] = Counter()
         self.ended: Counter[str] = Counter()
-        self.stale_nonces = 0
         self._pushed: dict[str, tuple[Histogram, Histogram]] = {}  # type URL -> (sizes, times)
         self.convergence = Histogram(_CONVERGENCE)
         """Time from the first change of a merge window until that change was sent on a stream."""
@@ -160,10 +111,6 @@ class ConnectionRegistry:
         return Counter({url: sizes.count for url, (sizes, _) in self._pushed.items()})
 
     @property
-    def pushed_bytes(self) -> Counter[str]:
-        return Counter({url: int(sizes.sum) for url, (sizes, _) in self._pushed.items()})
-
-    @property
     def push_sizes(self) -> dict[str, HistogramView]:
         return {url: sizes.view() for url, (sizes, _) in self._pushed.items()}
 
@@ -171,10 +118,6 @@ class ConnectionRegistry:
     def push_times(self) -> dict[str, HistogramView]:
         """How long it took to write responses, in seconds, by type URL."""
         return {url: times.view() for url, (_, times) in self._pushed.items()}
-
-    def count_stale_nonce(self) -> None:
-        """Count an ACK or NACK whose nonce is unknown or has already been answered."""
-        self.stale_nonces += 1
 
     def remove(self, connection: Connection) -> None:
         self._open.pop(connection.id, None)

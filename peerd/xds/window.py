@@ -2,24 +2,17 @@
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Protocol
 
 from peerd.limits import MERGE_WINDOW_MS
 from peerd.transport.tasks import run_in_turns
 from peerd.xds.core.collection import Published
 from peerd.xds.core.names import Interest
 from peerd.xds.core.store import ResourceStore
+from peerd.xds.stream import DeltaStream
 
 _BATCH = 200  # wake this many streams, then let other tasks run
 _REMEMBERED = 256  # keep the opening times of this many windows, to measure how long changes take
 _AT_ONCE = 2_000  # publish at most this many names in one step (5 ms); use slices for larger windows
-
-
-class Wakeable(Protocol):
-    """An open stream."""
-
-    def wake(self) -> None:
-        """Send the new changes; never raises."""
 
 
 class MergeWindow:
@@ -32,7 +25,7 @@ class MergeWindow:
         self,
         store: ResourceStore,
         interest: Interest,
-        streams: Callable[[], Iterable[Wakeable]],
+        streams: Callable[[], Iterable[DeltaStream]],
         *,
         seconds: float = MERGE_WINDOW_MS.value / 1000,
     ) -> None:
@@ -105,7 +98,7 @@ class MergeWindow:
             self._timer.cancel()
             self._timer = None
 
-    def _wake(self, streams: Iterator[Wakeable]) -> None:
+    def _wake(self, streams: Iterator[DeltaStream]) -> None:
         for count, stream in enumerate(streams, 1):
             stream.wake()
             if count == _BATCH:

@@ -8,11 +8,12 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.model.keys import ALLOW_TAKEOVER
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS
+from peerd.xds.core.rules import Withheld
 
 log = structlog.get_logger("peerd.withholding")
 
 
-class Withholding:
+class Withholding(Withheld):
     """The `withheld` rules for the resources of ztunnels (peerd/xds/core/rules.py).
 
     After a restart a peer may not have synced yet. Until it syncs or expires, ztunnels keep the resources

@@ -20,7 +20,6 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD
 from peerd.transport.base import StreamClosed
 from peerd.xds.admission import AdmissionLimits
 from peerd.xds.core import server as protocol_server
-from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import (
     MalformedMessageError,
     ProtocolError,
@@ -30,6 +29,7 @@ from peerd.xds.core.messages import (
 from peerd.xds.core.protobuf import map_entry, read_map_entry, with_fields
 from peerd.xds.debug import parse_debug_request
 from tests.conformance.recorded_requests import WORLD, recorded_requests
+from tests.support.fakes.delta_client import DeltaClient
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.ads import running_ads
 from tests.support.rigs.delta import NODE, Driver, drop, names, put, ztunnel_store

@@ -70,7 +70,7 @@ async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
         await until(lambda: has_acked_everything(west), seconds=180)  # Envoy waits up to 30 s to try again
         assert await held.request(NAME, (REVIEWS,), b"hello") == first
     # only one of the seven services was sent
-    sent = {url: west.peerd.registry.pushed_bytes[url] for url in (CLUSTER, ENDPOINT)}
+    sent = {url: west.peerd.registry.push_sizes[url].sum for url in (CLUSTER, ENDPOINT)}
     held_by_store = {
         url: sum(
             len(resource.frame)

@@ -149,7 +149,7 @@ async def test_invalid_resources_are_refused_one_by_one(pair):
     assert set(east.imports[key]) == {"shop/reviews", "shop/ratings", "shop/good"}
     # The server learns which resource was refused, and the link stays up.
     (rejections,) = await until(
-        lambda: [each.rejections for each in inbound(west.service)[0].machine.statuses() if each.rejections]
+        lambda: [each.rejected for each in inbound(west.service)[0].machine.statuses() if each.rejected]
     )
     assert {name for name, _ in rejections} == set(refused)
     assert east.row(key).status.state is PeerState.LIVE

@@ -15,9 +15,9 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, DELTA_METHOD, 
 from peerd.transport.base import StreamClosed
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
-from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import Node, delta_request, parse_delta_response
 from tests.simulation.loop import Process
+from tests.support.fakes.delta_client import DeltaClient
 
 EASTWEST = "eastwest"  # the name of each cluster's own gateway
 

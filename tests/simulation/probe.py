@@ -56,6 +56,10 @@ class Probe:
         (status,) = (each for each in self.machine.statuses() if each.type_url == type_url)
         return status
 
+    def outstanding(self, type_url):
+        """Return how many responses await an ACK."""
+        return len(self.machine._subscriptions[type_url].replies.outstanding)
+
     async def close(self):
         await self._channel.close()
         if self._listening is not None:

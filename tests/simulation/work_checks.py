@@ -60,7 +60,7 @@ class WorkChecks(Checks):
         ):
             for replica in self.replicas.values():
                 for stream in replica.peerd.ads._streams:
-                    if any(each.outstanding for each in stream.machine.statuses()):
+                    if any(each.replies.outstanding for each in stream.machine._ordered):
                         continue  # a response may be waiting for the client's ACK
                     if any(each.state is not State.LIVE for each in stream.machine._ordered):
                         continue  # a client has just connected, and its workloads wait for policies

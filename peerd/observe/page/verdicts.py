@@ -30,7 +30,7 @@ from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 from peerd.status.call_status import SEE_PROBLEM
 from peerd.status.gateway_conditions import Path, PathFacts, connection_problem, path_problem, with_affected
-from peerd.xds.connections import TypeView
+from peerd.xds.core.replies import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
 # Thresholds for the share of failed connections. Some failures, like a reset by the caller, are normal.

@@ -438,22 +438,18 @@ class Importer:
         )
 
     def _put_infos(self, peer: _Peer, puts: Sequence[Put]) -> dict[str, str]:
-        refused: dict[str, str] = {}
-        for put in puts:
-            try:
-                reason = self._put_info(peer, put)
-            except DecodeError as error:
-                reason = str(error)
-            if reason:
-                refused[put.name] = peer.imports.refuse(PEER_INFO, put.name, reason)
-        return refused
+        reasons = ((put.name, self._put_info(peer, put)) for put in puts)
+        return {name: peer.imports.refuse(PEER_INFO, name, reason) for name, reason in reasons if reason}
 
     def _put_info(self, peer: _Peer, put: Put) -> str:
         if put.name != PEER_INFO_NAME:
             return f"PeerInfo has one resource, {PEER_INFO_NAME!r}"
         if reason := peer.imports.over_quota(PEER_INFO, put.name, _size(put)):
             return reason
-        info = decode_peer_info(put.payload)
+        try:
+            info = decode_peer_info(put.payload)
+        except DecodeError as error:
+            return str(error)
         check_info(peer.remote, info, self._local)
         if peer.complete and peer.info is not None and not same_cluster(peer.info, info):
             # The next connection will accept the new cluster. Clear the version of the PeerInfo, so that the

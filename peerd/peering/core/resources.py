@@ -1,11 +1,13 @@
 """Encodes and decodes the resources that peers exchange (api/peering/v1)."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
 from google.protobuf.message import DecodeError as ProtobufDecodeError
+from google.protobuf.message import Message
+from msgspec.structs import asdict
 
 from peerd.api.peering.v1 import peering_pb2 as pb
 from peerd.limits import (
@@ -42,7 +44,7 @@ from peerd.model.federation import (
     Trust,
 )
 from peerd.model.protection import UNPROTECTED, Enforcement, Protection
-from peerd.model.record import shared
+from peerd.model.record import Record, shared
 from peerd.model.resource import FEDERATED_SERVICE, MEMBER, PEER_INFO, SEGMENT, VIEW, DecodeError, Resource
 from peerd.model.steering import parse_steering
 from peerd.peering.core.digests import decode_digests, decode_rule_sets, encode_digests
@@ -52,6 +54,7 @@ from peerd.xds.core.protobuf import any_header, frame, version_of
 
 PEER_INFO_NAME = "self"
 
+_Message = TypeVar("_Message", bound=Message)
 _SCOPES = {FederationScope.GLOBAL: pb.GLOBAL, FederationScope.SEGMENT: pb.SEGMENT}
 _SCOPES_BY_VALUE = {wire: scope for scope, wire in _SCOPES.items()}
 _FAMILIES = {IPFamilies.IPV4_ONLY: "IPv4", IPFamilies.IPV6_ONLY: "IPv6"}
@@ -78,16 +81,7 @@ def service_payload(service: FederatedService) -> bytes:
             scope=_SCOPES[service.scope],
             takeover=service.takeover,
             aliases=service.aliases,
-            ports=[
-                pb.Port(
-                    number=p.number,
-                    name=p.name,
-                    protocol=p.protocol,
-                    app_protocol=p.app_protocol,
-                    target=p.target,
-                )
-                for p in service.ports
-            ],
+            ports=map(asdict, service.ports),
             identities=service.identities,
             bridge=service.bridge,
             distribution=service.distribution,
@@ -102,9 +96,7 @@ def service_payload(service: FederatedService) -> bytes:
             suspect=service.suspect,
             no_spreading=service.no_spreading,
             pods_unready=service.pods_unready,
-            pods=[
-                pb.NamedPod(hostname=p.hostname, ready=p.ready, workloads=p.workloads) for p in service.pods
-            ],
+            pods=map(asdict, service.pods),
             policies=None if service.policies is None else encode_digests(service.policies),
             protection=None if service.protection == UNPROTECTED else msgspec.to_builtins(service.protection),
         ),
@@ -134,7 +126,7 @@ def _capacity_field(
 
 def decode_federated_service(payload: bytes) -> FederatedService:
     """Unknown fields are ignored. Raises DecodeError, which names a missing or contradictory field."""
-    message = _parse_service(payload)
+    message = _parse(pb.FederatedService, payload)
     summary = message.summary
     for field in ("name", "namespace", "global_host", "local_host"):
         if not getattr(summary, field):
@@ -248,7 +240,7 @@ def split_summary(payload: bytes) -> tuple[bytes, bytes]:
 
 def has_summary(rest: bytes) -> bool:
     """Return whether *rest* contains another part of the summary. Protobuf allows a field to be split."""
-    return _parse_service(rest).HasField("summary")
+    return _parse(pb.FederatedService, rest).HasField("summary")
 
 
 def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | None:
@@ -256,7 +248,7 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
 
     *rest* comes from `split_summary`. Raises DecodeError.
     """
-    message = _parse_service(rest)
+    message = _parse(pb.FederatedService, rest)
     if message.HasField("summary"):
         return None
     share = shared if len(rest) <= _SHARED_BYTES else _unchanged
@@ -297,35 +289,12 @@ def encode_peer_info(info: PeerInfo) -> Resource:
 
 
 def peer_info_payload(info: PeerInfo) -> bytes:
-    message = pb.PeerInfo(
-        cluster=info.cluster,
-        network=info.network,
-        trust_domain=info.trust_domain,
-        lineage=info.lineage,
-        segment=info.segment,
-        segment_domain=info.segment_domain,
-        addresses=_encode_addresses(info.addresses),
-        gateway_service_account=info.gateway_service_account,
-        gateway_namespace=info.gateway_namespace,
-        capabilities=info.capabilities,
-        version=info.version,
-        draining=info.draining,
-        sidecar_port=info.sidecar_port,
-        links=info.links,
-        trust=None if info.trust is None else _encode_trust(info.trust),
-        internal_addresses=_encode_addresses(info.internal_addresses),
-        unknown_ca=info.unknown_ca,
-    )
-    return message.SerializeToString(deterministic=True)
+    return _payload(pb.PeerInfo, info)
 
 
 def decode_peer_info(payload: bytes) -> PeerInfo:
     """Decode what a peer says about itself. Raises DecodeError."""
-    message = pb.PeerInfo()
-    _parse(message, payload, "PeerInfo")
-    for field in ("cluster", "trust_domain", "lineage"):
-        if not getattr(message, field):
-            raise DecodeError(f"{field} is empty")
+    message = _parse(pb.PeerInfo, payload, "cluster", "trust_domain", "lineage")
     return PeerInfo(
         cluster=message.cluster,
         network=message.network,
@@ -344,36 +313,6 @@ def decode_peer_info(payload: bytes) -> PeerInfo:
         trust=_decode_trust(message.trust) if message.HasField("trust") else None,
         internal_addresses=_decode_addresses(message.internal_addresses),
         unknown_ca=message.unknown_ca if forms.fits(forms.SHA256, message.unknown_ca) else "",
-    )
-
-
-def _encode_trust(trust: Trust) -> pb.Trust:
-    return pb.Trust(
-        roots=[
-            pb.Root(
-                key_sha256=each.key_sha256,
-                name=each.name,
-                not_after=int(each.not_after),
-                trust_domain=each.trust_domain,
-                since=int(each.since),
-            )
-            for each in trust.roots
-        ],
-        issuer=trust.issuer,
-        issuer_since=int(trust.issuer_since),
-        lifetime=int(trust.lifetime),
-        behind=trust.behind,
-        listed=[
-            pb.ListedDomain(
-                name=each.name,
-                root=each.root,
-                renewed_at=int(each.renewed_at),
-                gateways_behind=each.gateways_behind,
-            )
-            for each in trust.listed
-        ],
-        signs=trust.signs,
-        standalone=trust.standalone,
     )
 
 
@@ -413,33 +352,17 @@ def _time(seconds: int) -> float:
 
 
 def encode_segment(segment: Segment) -> Resource:
-    message = pb.Segment(name=segment.name, domain=segment.domain)
-    return _resource(segment.name, SEGMENT, message.SerializeToString(deterministic=True))
+    return _resource(segment.name, SEGMENT, _payload(pb.Segment, segment))
 
 
 def decode_segment(payload: bytes) -> Segment:
     """Decode a peer's segment. Raises DecodeError."""
-    message = pb.Segment()
-    _parse(message, payload, "Segment")
-    for field in ("name", "domain"):
-        if not getattr(message, field):
-            raise DecodeError(f"{field} is empty")
+    message = _parse(pb.Segment, payload, "name", "domain")
     return Segment(message.name, message.domain)
 
 
 def member_payload(member: Member) -> bytes:
-    message = pb.Member(
-        cluster=member.cluster,
-        network=member.network,
-        trust_domain=member.trust_domain,
-        namespace=member.namespace,
-        service_account=member.service_account,
-        issuer=member.issuer,
-        addresses=_encode_addresses(member.addresses),
-        gateway_namespace=member.gateway_namespace,
-        gateway_service_account=member.gateway_service_account,
-    )
-    return message.SerializeToString(deterministic=True)
+    return _payload(pb.Member, member)
 
 
 def encode_member(member: Member) -> Resource:
@@ -448,8 +371,7 @@ def encode_member(member: Member) -> Resource:
 
 def decode_member(payload: bytes) -> Member:
     """Decode a member of the mesh. Raises DecodeError. `member_error` (members.py) checks the content."""
-    message = pb.Member()
-    _parse(message, payload, "Member")
+    message = _parse(pb.Member, payload)
     return Member(
         cluster=message.cluster,
         network=message.network,
@@ -464,27 +386,17 @@ def decode_member(payload: bytes) -> Member:
 
 
 def encode_view(view: SharedView) -> Resource:
-    message = pb.View(
-        names=view.names,
-        problems=view.problems,
-        neighbours=[
-            pb.Neighbour(cluster=each.cluster, state=each.state, since=int(each.since), reason=each.reason)
-            for each in view.neighbours
-        ],
-        more=view.more,
-    )
-    return _resource(PEER_INFO_NAME, VIEW, message.SerializeToString(deterministic=True))
+    return _resource(PEER_INFO_NAME, VIEW, _payload(pb.View, view))
 
 
 def check_view(payload: bytes) -> None:
     """Raise DecodeError if `decode_view` would. This check is 20 times as fast as decoding."""
-    _parse(pb.View(), payload, "View")
+    _parse(pb.View, payload)
 
 
 def decode_view(payload: bytes) -> SharedView:
     """Values that are too long are shortened. Raises DecodeError."""
-    message = pb.View()
-    _parse(message, payload, "View")
+    message = _parse(pb.View, payload)
     neighbours = message.neighbours[: VIEW_NEIGHBOURS.value]
     return SharedView(
         names=message.names,
@@ -500,13 +412,6 @@ def decode_view(payload: bytes) -> SharedView:
         ),
         more=message.more + len(message.neighbours) - len(neighbours),
     )
-
-
-def _encode_addresses(addresses: Iterable[DataPlaneAddress]) -> list[pb.DataPlaneAddress]:
-    return [
-        pb.DataPlaneAddress(type=each.type, value=each.value, port=each.port, control_port=each.control_port)
-        for each in addresses
-    ]
 
 
 def _decode_addresses(addresses: Iterable[pb.DataPlaneAddress]) -> tuple[DataPlaneAddress, ...]:
@@ -559,19 +464,30 @@ def _port(port: pb.Port) -> FederatedPort:
     )
 
 
-def _parse_service(payload: bytes) -> pb.FederatedService:
-    message = pb.FederatedService()
-    _parse(message, payload, "FederatedService")
-    return message
+def _payload(kind: type[Message], record: Record) -> bytes:
+    """Encode a record whose fields have the same names as those of its message."""
+    return kind(**_plain(record)).SerializeToString(deterministic=True)
 
 
-def _parse(
-    message: pb.FederatedService | pb.PeerInfo | pb.Segment | pb.Member | pb.View, payload: bytes, kind: str
-) -> None:
+def _plain(value: object) -> Any:
+    """Convert a value for a message's constructor. Times are sent as whole seconds."""
+    if isinstance(value, Record):
+        return {name: _plain(each) for name, each in asdict(value).items()}
+    if isinstance(value, tuple):
+        return list(map(_plain, value))
+    return int(value) if isinstance(value, float) else value
+
+
+def _parse(kind: type[_Message], payload: bytes, *required: str) -> _Message:
+    """Raise DecodeError if *payload* is no such message, or if one of the *required* fields is empty."""
     try:
-        message.ParseFromString(payload)
+        message = kind.FromString(payload)
     except ProtobufDecodeError as error:
-        raise DecodeError(f"the payload is not a {kind}: {error}") from None
+        raise DecodeError(f"the payload is not a {kind.__name__}: {error}") from None
+    for field in required:
+        if not getattr(message, field):
+            raise DecodeError(f"{field} is empty")
+    return message
 
 
 def _resource(name: str, type_url: str, payload: bytes) -> Resource:

@@ -24,7 +24,7 @@ from peerd.xds.core.messages import MalformedMessageError, Node, delta_response_
 # These types are requested after PeerInfo, which says who the peer is.
 _REST = (FEDERATED_SERVICE, SEGMENT, ADDRESS)
 _VERSIONS_PER_STEP = 2_000  # about 2 ms
-_OPTIONAL = {SEGMENT, ADDRESS}  # older servers do not know these types
+_OPTIONAL = {SEGMENT, ADDRESS}  # a server need not know these (api/peering/v1/README.md, §2)
 
 
 class ResumeState(Record, frozen=True):

@@ -11,37 +11,34 @@ first delayed change.
 
 import heapq
 from collections.abc import Iterable
+from dataclasses import dataclass
 
-from peerd.model.federation import FederatedService, count_healthy
-from peerd.model.record import Record
+from peerd.model.federation import Capacity, FederatedService, count_healthy
 
 ExportChange = tuple[str, FederatedService | None]
 """The name of an exported service and its new summary. The summary is None if the service is removed."""
 
 
-class SteadyRules(Record, frozen=True):
-    """A change waits until the capacity is stable for `quiet` seconds, but at most `longest` seconds.
-
-    If the capacity drops by the fraction `loss` or more, the change is sent at once.
-    """
-
-    quiet: float = 5.0
-    longest: float = 30.0
-    loss: float = 0.25
+_QUIET_SECONDS = 5.0
+_LONGEST_SECONDS = 30.0
+_LARGE_LOSS = 0.25
 
 
+@dataclass(slots=True)
 class _Delayed:
-    def __init__(self, service: FederatedService, now: float) -> None:
-        self.service = service
-        self.first_change = now
-        self.last_change = now
+    service: FederatedService
+    first_change: float
+    last_change: float
+
+    @property
+    def due_at(self) -> float:
+        return min(self.last_change + _QUIET_SECONDS, self.first_change + _LONGEST_SECONDS)
 
 
 class SteadyExports:
     """`put` and `due` return the changes to announce now, in order. Times are monotonic seconds."""
 
-    def __init__(self, rules: SteadyRules | None = None) -> None:
-        self._rules = rules or SteadyRules()
+    def __init__(self) -> None:
         self._announced: dict[str, FederatedService] = {}
         self._delayed: dict[str, _Delayed] = {}
         self._timers: list[tuple[float, str]] = []  # a heap; a timer may fire before its service is due
@@ -53,7 +50,7 @@ class SteadyExports:
                 self._delayed.pop(name, None)
                 if self._announced.pop(name, None) is not None:
                     urgent.append((name, None))
-            elif self._is_urgent(self._announced.get(name), service):
+            elif _is_urgent(self._announced.get(name), service):
                 self._delayed.pop(name, None)
                 if self._announced.get(name) != service:
                     self._announced[name] = service
@@ -69,8 +66,8 @@ class SteadyExports:
             delayed = self._delayed.get(name)
             if delayed is None:
                 continue
-            if self._due_at(delayed) > now:
-                heapq.heappush(self._timers, (self._due_at(delayed), name))
+            if delayed.due_at > now:
+                heapq.heappush(self._timers, (delayed.due_at, name))
                 continue
             del self._delayed[name]
             self._announced[name] = delayed.service
@@ -84,35 +81,25 @@ class SteadyExports:
     def _delay(self, name: str, service: FederatedService, now: float) -> None:
         delayed = self._delayed.get(name)
         if delayed is None:
-            self._delayed[name] = delayed = _Delayed(service, now)
-            heapq.heappush(self._timers, (self._due_at(delayed), name))
+            self._delayed[name] = delayed = _Delayed(service, now, now)
+            heapq.heappush(self._timers, (delayed.due_at, name))
         elif delayed.service != service:
             delayed.service = service
             delayed.last_change = now
 
-    def _due_at(self, delayed: _Delayed) -> float:
-        return min(delayed.last_change + self._rules.quiet, delayed.first_change + self._rules.longest)
 
-    def _is_urgent(self, announced: FederatedService | None, service: FederatedService) -> bool:
-        if announced is None or announced == service:
-            return True  # a return to the announced value cancels the delayed change
-        if _without_capacity(announced) != _without_capacity(service):
-            return True
-        return any(
-            self._is_large(count_healthy(before), count_healthy(after))
-            for before, after in (
-                (announced.capacity, service.capacity),
-                (announced.sidecars, service.sidecars),
-                *(
-                    (a.capacity, b.capacity)
-                    for a, b in zip(announced.port_sets, service.port_sets, strict=True)
-                ),
-            )
-            if before != after
-        )
+def _is_urgent(announced: FederatedService | None, service: FederatedService) -> bool:
+    if announced is None or announced == service:
+        return True  # a return to the announced value cancels the delayed change
+    if _without_capacity(announced) != _without_capacity(service):
+        return True
+    pairs = zip(_capacities(announced), _capacities(service), strict=True)
+    counts = ((count_healthy(before), count_healthy(after)) for before, after in pairs if before != after)
+    return any(before == 0 or after <= before * (1 - _LARGE_LOSS) for before, after in counts)
 
-    def _is_large(self, before: int, after: int) -> bool:
-        return before == 0 or after == 0 or after <= before * (1 - self._rules.loss)
+
+def _capacities(service: FederatedService) -> tuple[tuple[Capacity, ...], ...]:
+    return service.capacity, service.sidecars, *(each.capacity for each in service.port_sets)
 
 
 def _without_capacity(service: FederatedService) -> tuple[object, ...]:

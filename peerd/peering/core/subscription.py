@@ -58,7 +58,6 @@ class Delivery(Record, frozen=True):
     puts: tuple[Put, ...]
     removed: tuple[str, ...]
     sync: Sync | None
-    system_version: str
 
 
 class Settled(Record, frozen=True):
@@ -74,7 +73,7 @@ class PeerSubscription:
 
     *known_digest* is the digest of *versions*, if the caller has computed it.
 
-    Older servers may not know an *optional* type. Such a server sends an empty first answer, without `@sync`.
+    A server need not know an *optional* type. Such a server sends an empty first answer, without `@sync`.
     """
 
     def __init__(
@@ -121,14 +120,7 @@ class PeerSubscription:
             elif not resource.name.startswith(RESERVED):
                 name = shared(resource.name) if len(resource.name) <= _SHARED_NAME else resource.name
                 puts.append(Put(name, resource.version, resource.payload))
-        return Delivery(
-            type_url=self.type_url,
-            nonce=response.nonce,
-            puts=tuple(puts),
-            removed=response.removed,
-            sync=sync,
-            system_version=response.system_version,
-        )
+        return Delivery(self.type_url, response.nonce, tuple(puts), response.removed, sync)
 
     def settle(self, delivery: Delivery, refused: Mapping[str, str]) -> Settled:
         """Record and answer a delivery. *refused* maps the names of refused resources to reasons.
@@ -153,7 +145,7 @@ class PeerSubscription:
         answer = delta_ack(self.type_url, delivery.nonce)
         if refused:
             answer = delta_request(self.type_url, nonce=delivery.nonce, error=reasons(refused.items()))
-        # Only the first answer can show that the server is too old to know this type.
+        # Only the first answer can show that the server does not know this type.
         optional, self._optional = self._optional, False
         if delivery.sync is None:
             if optional and not (delivery.puts or delivery.removed):

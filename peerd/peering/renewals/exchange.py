@@ -83,7 +83,7 @@ class Exchange:
 
     async def _ask(self, channel: Channel, remote: RemotePeer, hello: Hello, own: bytes) -> None:
         stream, answer = await channel.open(SUCCESSION_METHOD, hello.metadata()), None
-        # An older peer does not know the method. Any other fault shows on the data stream too.
+        # A peer need not know the method. Any other fault shows on the data stream too.
         with suppress(StreamClosed, TimeoutError):
             async with asyncio.timeout(_PATIENCE):
                 await stream.send(own)

@@ -3,7 +3,6 @@
 import asyncio
 import base64
 from collections.abc import Callable
-from typing import Protocol
 
 from peerd.kube.base import CONFLICT, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
@@ -20,16 +19,6 @@ _PATIENCE = 3.0  # seconds; links may be waiting
 
 class NotStoredError(Exception):
     """The value cannot be read or written now."""
-
-
-class Store(Protocol):
-    """The value is text, and empty at first."""
-
-    where: str
-    """The object that a problem names."""
-
-    async def update(self, change: Callable[[bytes], bytes]) -> bytes:
-        """Store and return the changed value. *change* may be called again. Raises NotStoredError."""
 
 
 class OnDisk:
@@ -89,3 +78,10 @@ class InObject:
             }
             await self._client.merge(*self._place, patch, manager=FIELD_MANAGER)
         return after
+
+
+Store = OnDisk | InObject
+"""The value is text, and empty at first. `where` is the object that a problem names.
+
+`update` stores and returns the changed value, and may call *change* again. It raises NotStoredError.
+"""

@@ -35,32 +35,26 @@ class FrameWriter:
     ) -> tuple[Frame, ...]:
         """Return one or more responses, whose nonces contain *span*."""
         head = numbered_field(_SYSTEM_VERSION, f"{self._instance}/{revision}".encode())
-        fields = [numbered_field(_REMOVED, name.encode()) for name in removals]
-        chunks = list(self._chunks(resources, fields))
+        fields = [*resources, *(numbered_field(_REMOVED, name.encode()) for name in removals)]
+        chunks = list(self._chunks(fields))
         if len(chunks) > 1:
             hit(RESPONSE_BYTES)
         frames = []
-        for index, (count, body) in enumerate(chunks):
+        for index, body in enumerate(chunks):
             nonce = f"{self._instance}-{span}" + (f"-{index}" if index else "")
             message = b"".join((head, *body, self._type, numbered_field(_NONCE, nonce.encode())))
-            frames.append(Frame(nonce, message, revision, count, len(body) - count, needs))
+            frames.append(Frame(nonce, message, revision, needs))
         return tuple(frames)
 
-    def _chunks(self, resources: Iterable[bytes], removals: list[bytes]) -> Iterator[tuple[int, list[bytes]]]:
-        body = list(resources)
-        count = len(body)
-        body += removals
-        total = sum(map(len, body))
-        if total <= self._limit:
-            yield count, body
-            return
+    def _chunks(self, fields: list[bytes]) -> Iterator[list[bytes]]:
         start = size = 0
-        for index, part in enumerate(body):
-            if size and size + len(part) > self._limit:
-                yield max(0, min(count, index) - start), body[start:index]
-                start, size = index, 0
-            size += len(part)
-        yield max(0, count - start), body[start:]
+        if sum(map(len, fields)) > self._limit:
+            for index, part in enumerate(fields):
+                if size and size + len(part) > self._limit:
+                    yield fields[start:index]
+                    start, size = index, 0
+                size += len(part)
+        yield fields[start:] if start else fields
 
 
 def with_aliases(resource: Resource) -> bytes:
@@ -105,8 +99,7 @@ class Collection:
     checks each result against the published resource.
     """
 
-    def __init__(self, type_url: str, writer: FrameWriter, log: ChangeLog) -> None:
-        self.type_url = type_url
+    def __init__(self, writer: FrameWriter, log: ChangeLog) -> None:
         self.log = log
         self._writer = writer
         self._current: dict[str, Resource] = {}
@@ -235,7 +228,7 @@ class Collection:
         return self._frames[key]
 
     def changes(self, since: int, *, removals: bool = True) -> tuple[Frame, ...]:
-        """Return the changes after revision *since*. Streams share the result. Raises BehindHorizonError."""
+        """Return the changes after revision *since*. Streams share the result. Raises BehindError."""
         key = ("changes" if removals else "puts", since, self.revision)
         if key not in self._frames:
             span = self.log.span(since, self.revision)
@@ -245,7 +238,7 @@ class Collection:
         return self._frames[key]
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return a shared response that removes the names listed by `gone`. Raises BehindHorizonError."""
+        """Return a shared response that removes the names listed by `gone`. Raises BehindError."""
         key = ("removals", since, until)
         if key not in self._frames:
             gone = self.gone(since, until)
@@ -253,11 +246,11 @@ class Collection:
         return self._frames[key]
 
     def gone(self, since: int, until: int) -> tuple[str, ...]:
-        """Return the names removed in (since, until] and not changed later. Raises BehindHorizonError."""
+        """Return the names removed in (since, until] and not changed later. Raises BehindError."""
         return self.log.gone(since, until)
 
     def net(self, since: int) -> Span:
-        """Return the net change after revision *since*. Raises BehindHorizonError."""
+        """Return the net change after revision *since*. Raises BehindError."""
         return self.log.span(since, self.revision)
 
     def answer(
@@ -293,7 +286,7 @@ class Collection:
         The result may miss changes that are published meanwhile, but the change log has those changes.
 
         Raises:
-            MalformedVersionsError: *versions* has an invalid map entry.
+            ValueError: *versions* has an invalid map entry.
         """
         self._asked = True
         if self._index is None:

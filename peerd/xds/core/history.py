@@ -7,14 +7,8 @@ from itertools import compress, islice
 
 from peerd.model.record import Record
 from peerd.model.resource import Resource
+from peerd.xds.core.messages import BehindError
 from peerd.xds.core.protobuf import map_entry, read_map_entry
-
-
-class BehindHorizonError(Exception):
-    """Revision *since* is too old: the change log has only the changes after revision *horizon*."""
-
-    def __init__(self, since: int, horizon: int) -> None:
-        super().__init__(f"revision {since} is older than the change log's horizon {horizon}")
 
 
 class Tick(Record, frozen=True):
@@ -68,13 +62,13 @@ class ChangeLog:
             self._drop()
 
     def span(self, since: int, until: int) -> Span:
-        """Return the net change in (since, until]. Raises BehindHorizonError.
+        """Return the net change in (since, until]. Raises BehindError.
 
         Names that were both created and removed in that interval are left out. If *until* is not the newest
         revision, the resources named in `puts` may have changed again after *until*.
         """
         if since < self.horizon:
-            raise BehindHorizonError(since, self.horizon)
+            raise BehindError(f"revision {since} is older than the change log's horizon {self.horizon}")
         new: set[str] = set()
         put: dict[str, None] = {}
         removed: dict[str, None] = {}
@@ -102,10 +96,12 @@ class ChangeLog:
         """Return the names that were removed in (since, until] and not changed later.
 
         Unlike `span`, this includes names that were also created in that interval. A client may have such
-        names if it gets its removals separately (decision D8). Raises BehindHorizonError.
+        names if it gets its removals separately (decision D8). Raises BehindError.
         """
         if since < self.removal_horizon:
-            raise BehindHorizonError(since, self.removal_horizon)
+            raise BehindError(
+                f"revision {since} is older than the change log's horizon {self.removal_horizon}"
+            )
         names: dict[str, None] = {}
         for index in range(bisect_right(self._revisions, since), len(self._ticks)):
             tick = self._ticks[index]
@@ -128,10 +124,6 @@ class ChangeLog:
 
 _SLICE = 1_000  # process this many entries (at most 1 ms), then let other tasks run
 _INVERT = bytes((1, 0)) + bytes(254)  # for `bytes.translate`: swaps 0 and 1
-
-
-class MalformedVersionsError(ValueError):
-    """An entry of `initial_resource_versions` is not a map entry."""
 
 
 class Difference(Record, frozen=True):
@@ -181,7 +173,7 @@ class VersionIndex:
         self._enter(name, new)
 
     def compare(self, versions: Iterable[bytes]) -> Generator[None, None, Difference]:
-        """Compare a client's map entries, in slices. Run `making` first. Raises MalformedVersionsError."""
+        """Compare a client's map entries, in slices. Run `making` first. Raises ValueError."""
         held = bytearray(len(self._names))
         differing: dict[str, None] = {}
         removals: dict[str, None] = {}
@@ -213,7 +205,7 @@ class VersionIndex:
             try:
                 name, version = read_map_entry(entry)
             except ValueError as error:
-                raise MalformedVersionsError(f"initial_resource_versions: {error}") from None
+                raise ValueError(f"initial_resource_versions: {error}") from None
             resource = self._get(name)
             if resource is None:
                 removals[name] = None

@@ -11,7 +11,7 @@ from peerd.limits import CLIENT_TEXT, NAMES_PER_STREAM, NODE_METADATA_BYTES, REF
 from peerd.model.printable import within
 from peerd.model.record import Record
 from peerd.model.steps import run_to_end
-from peerd.xds.core.protobuf import map_entry, numbered_field
+from peerd.xds.core.protobuf import ReceivedResource, map_entry, numbered_field
 
 
 class ProtocolError(Exception):
@@ -88,16 +88,6 @@ class DeltaRequest(Record, frozen=True):
     versions: Sequence[bytes] = ()
     error: str | None = None
     node: Node | None = None
-
-
-class ReceivedResource(Record, frozen=True):
-    """One resource of a response. `payload` is the content of its Any."""
-
-    name: str
-    version: str
-    type_url: str
-    payload: bytes
-    aliases: tuple[str, ...] = ()
 
 
 class DeltaResponse(Record, frozen=True):

@@ -4,7 +4,8 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from peerd.limits import NAMES_PER_STREAM, hit
-from peerd.model.resource import Frame, Resource
+from peerd.model.resource import Frame
+from peerd.xds.core.collection import Published
 from peerd.xds.core.messages import LimitExceededError, Node
 from peerd.xds.core.subscription import Subscription
 from peerd.xds.core.wildcard import keep_back
@@ -15,22 +16,6 @@ class Follower(Protocol):
 
     def affected(self, type_url: str, token: str) -> None:
         """Record that a resource with this *token* (its name, an alias or a group) changed."""
-
-
-class Change(Protocol):
-    """A published change of one resource."""
-
-    @property
-    def name(self) -> str:
-        """The name of the resource."""
-
-    @property
-    def old(self) -> Resource | None:
-        """The resource before, or None."""
-
-    @property
-    def new(self) -> Resource | None:
-        """The resource now, or None."""
 
 
 class Interest:
@@ -53,7 +38,7 @@ class Interest:
                 if not followers:
                     del self._followers[type_url, token]
 
-    def publish(self, type_url: str, changes: Iterable[Change]) -> None:
+    def publish(self, type_url: str, changes: Iterable[Published]) -> None:
         if not self._followers:
             return
         for change in changes:

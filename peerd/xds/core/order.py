@@ -4,6 +4,8 @@ from collections.abc import Mapping
 
 from peerd.xds.core.subscription import LIVE, Subscription
 
+_PATIENCE = 1.0  # seconds to wait for a type that the client has not requested
+
 
 class Order:
     """Decides when a response must wait for another type of the same stream."""
@@ -36,7 +38,7 @@ class Order:
         return cause.settled() if cause.state is LIVE else -1
 
     def _patience_over(self, subscription: Subscription, now: float) -> bool:
-        until = subscription.asked_at + subscription.rules.patience
+        until = subscription.asked_at + _PATIENCE
         if now < until:
             self.wake_at = until if self.wake_at is None else min(until, self.wake_at)
             return False

@@ -83,13 +83,14 @@ _TYPE_URL = b"\x0a"  # Any.type_url = 1
 _VALUE = b"\x12"  # Any.value = 2
 
 
-class DecodedFrame(Record, frozen=True):
-    """The content of a frame."""
+class ReceivedResource(Record, frozen=True):
+    """One resource of a response. `payload` is the content of its Any."""
 
     name: str
     version: str
     type_url: str
     payload: bytes
+    aliases: tuple[str, ...] = ()
 
 
 def enum_number(value: IntEnum) -> Any:
@@ -131,7 +132,7 @@ def _between(header: bytes, version: int, payload: int, name: int) -> tuple[byte
     return _RESOURCES + varint(len(first + second + third) + version + payload + name) + first, second, third
 
 
-def decode_frame(data: bytes) -> DecodedFrame:
+def decode_frame(data: bytes) -> ReceivedResource:
     """Decode one resource. Raises DecodeError unless *data* is exactly one frame."""
     try:
         resources = discovery.DeltaDiscoveryResponse.FromString(data).resources
@@ -140,4 +141,6 @@ def decode_frame(data: bytes) -> DecodedFrame:
     if len(resources) != 1:
         raise DecodeError(f"{len(resources)} resources in a frame, expected one")
     resource = resources[0]
-    return DecodedFrame(resource.name, resource.version, resource.resource.type_url, resource.resource.value)
+    return ReceivedResource(
+        resource.name, resource.version, resource.resource.type_url, resource.resource.value
+    )

@@ -27,17 +27,31 @@ class Rejection(Record, frozen=True):
     reason: str
 
 
-class TypeStatus(Record, frozen=True):
-    """A subscription for status pages. Times are monotonic seconds; nonces are empty at first."""
+class TypeView(Record, frozen=True):
+    """One subscription, for debug pages.
+
+    Nonces are empty at first. Times are seconds since 1970, and 0 means never.
+    `type_url` is the type that istioctl shows. For peers it is the text `FSDS` or `SGDS` (decision D19).
+    `rejected` has pairs of resource name and reason. As long as any resource is rejected, `error` holds the
+    text of the last NACK.
+    """
 
     type_url: str
-    sent: str
-    sent_at: float | None
-    acked: str
-    error: str
-    error_at: float | None
-    rejections: tuple[tuple[str, str], ...]
-    outstanding: int
+    sent: str = ""
+    sent_at: float = 0.0
+    acked: str = ""
+    error: str = ""
+    error_at: float = 0.0
+    rejected: tuple[tuple[str, str], ...] = ()
+
+    @property
+    def status(self) -> str:
+        """ERROR, NOT_SENT, SYNCED or STALE, by istiod's rule (wire-contract §5.6)."""
+        if self.error:
+            return "ERROR"
+        if not self.sent:
+            return "NOT_SENT"
+        return "SYNCED" if self.acked == self.sent else "STALE"
 
 
 @dataclass(slots=True)
@@ -52,7 +66,7 @@ class Replies:
     _sent_at: float | None = None
     _acked: str = ""
     _error: str = ""
-    _error_at: float | None = None
+    _error_at: float = 0.0
 
     def settled(self, cursor: int | None) -> int:
         """Return the revision up to which the client has accepted everything.
@@ -79,14 +93,12 @@ class Replies:
         if outstanding is not None:
             outstanding.written = now
 
-    def acknowledge(self, nonce: str, get: Get) -> bool:
-        """Record the ACK of *nonce*, which also covers earlier responses. Return False for a stale nonce."""
-        if not self._answer(nonce):
-            return False
-        self._acked = nonce
-        if self.rejections:
-            self._forget_rejections(get)
-        return True
+    def acknowledge(self, nonce: str, get: Get) -> None:
+        """Record the ACK of *nonce*, which also covers earlier responses. A stale nonce is ignored."""
+        if self._answer(nonce):
+            self._acked = nonce
+            if self.rejections:
+                self._forget_rejections(get)
 
     def reject(self, nonce: str, error: str, now: float, get: Get, published: Get) -> bool:
         """Record the NACK of *nonce*. Return False for a stale nonce."""
@@ -108,16 +120,16 @@ class Replies:
         """
         self._again = tuple(names)
 
-    def status(self, type_url: str) -> TypeStatus:
-        return TypeStatus(
+    def view(self, type_url: str, offset: float) -> TypeView:
+        """*offset* turns a monotonic time into seconds since 1970."""
+        return TypeView(
             type_url,
             self._sent,
-            self._sent_at,
+            0.0 if self._sent_at is None else self._sent_at + offset,
             self._acked,
             self._error if self.rejections else "",
-            self._error_at if self.rejections else None,
+            self._error_at + offset if self.rejections else 0.0,
             tuple((name, rejection.reason) for name, rejection in self.rejections.items()),
-            len(self.outstanding),
         )
 
     def _answer(self, nonce: str) -> bool:

@@ -27,41 +27,31 @@ class Resume(Protocol):
         """Return the resource frame that ends a first answer. For WANTED, the answer has no other frame."""
 
 
-class Withheld(Protocol):
-    """Decides which changes are withheld from clients for now. Type URL and name identify a resource."""
+class Withheld:
+    """Decides which changes are withheld from clients for now. This base class withholds none."""
 
     def active(self) -> bool:
         """Return whether anything is withheld now. Most of the time nothing is."""
+        return False
 
-    def __call__(self, type_url: str, name: str, /) -> bool:
+    def __call__(self, _type_url: str, _name: str, /) -> bool:
         """Return whether to withhold a change or removal from a resuming client that has the resource."""
+        return False
 
-    def definition(self, type_url: str, name: str, /) -> object:
+    def definition(self, _type_url: str, _name: str, /) -> object:
         """Return how this cluster itself defines the resource, or None. A new definition is sent at once."""
+        return None
 
-    def lingers(self, type_url: str, name: str, /) -> bool:
+    def lingers(self, _type_url: str, _name: str, /) -> bool:
         """Return whether all clients should keep, for now, a resource that was just removed."""
+        return False
 
 
 View = Callable[[Resource], Resource]
 """Returns one client's variant of a resource, under the same name. Equal views return equal results."""
 
 
-class _Nothing:
-    def active(self) -> bool:
-        return False
-
-    def __call__(self, _type_url: str, _name: str, /) -> bool:
-        return False
-
-    def definition(self, _type_url: str, _name: str, /) -> object:
-        return None
-
-    def lingers(self, _type_url: str, _name: str, /) -> bool:
-        return False
-
-
-NOTHING_WITHHELD: Withheld = _Nothing()
+NOTHING_WITHHELD = Withheld()
 
 
 class TypeRules(Record, frozen=True, gc=True):
@@ -80,8 +70,6 @@ class TypeRules(Record, frozen=True, gc=True):
 
     The removals are sent separately, after the client has ACKed those changes.
     """
-    patience: float = 1.0
-    """Seconds to wait for the type in `puts_after` or `removals_after` if the client has not requested it."""
     own_groups: Callable[[Node], tuple[str, ...]] | None = None
     """Groups that a client with an on-demand subscription follows without naming them (decision D12)."""
     own_only: bool = False

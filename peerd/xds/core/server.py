@@ -5,13 +5,12 @@ Changes are not queued per client. Instead, when the stream is ready for a respo
 all changes between the stream's cursor and the present revision (decision D4).
 """
 
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Generator, Mapping
 
 from peerd.limits import CHANGE_LOG_NAMES, TYPES_PER_STREAM, Limit, hit
 from peerd.model.record import Record
 from peerd.model.resource import Frame
 from peerd.xds.core import wildcard
-from peerd.xds.core.history import BehindHorizonError
 from peerd.xds.core.layered import LayeredStore
 from peerd.xds.core.messages import (
     BehindError,
@@ -24,7 +23,7 @@ from peerd.xds.core.messages import (
 from peerd.xds.core.names import Interest, Names
 from peerd.xds.core.order import Order
 from peerd.xds.core.protobuf import map_entry, numbered_field
-from peerd.xds.core.replies import TypeStatus
+from peerd.xds.core.replies import TypeView
 from peerd.xds.core.resume import Resuming
 from peerd.xds.core.rules import TypeRules
 from peerd.xds.core.store import ResourceStore
@@ -52,7 +51,6 @@ class DeltaServer:
         rules: how each type is served. Types are sent in this order.
         interest: shared by all streams; records which names their on-demand subscriptions follow.
         write_deadline: how long the client may take to read a response.
-        stale: called for an ACK or NACK with an unknown nonce.
     """
 
     __slots__ = (
@@ -65,7 +63,6 @@ class DeltaServer:
         "_resuming",
         "_rules",
         "_source",
-        "_stale",
         "_started",
         "_subscriptions",
         "_unserved",
@@ -83,7 +80,6 @@ class DeltaServer:
         *,
         ack_overdue: Limit,
         write_deadline: Limit,
-        stale: Callable[[], None] = lambda: None,
     ) -> None:
         self.node = Node()
         self._source = source
@@ -91,7 +87,6 @@ class DeltaServer:
         self._by_name = Names(interest, self)
         self._ack_overdue = ack_overdue
         self._write_deadline = write_deadline
-        self._stale = stale
         self._resuming = Resuming(self._by_name)
         self._subscriptions: dict[str, Subscription] = {}
         self._order = Order(self._subscriptions)
@@ -133,8 +128,7 @@ class DeltaServer:
         subscription = self._by_url.get(type_url)
         if subscription is None or not nonce:
             return False
-        if not subscription.replies.acknowledge(nonce, subscription.get):
-            self._stale()
+        subscription.replies.acknowledge(nonce, subscription.get)
         return True
 
     @property
@@ -182,7 +176,7 @@ class DeltaServer:
                     subscription.base = base
                     try:
                         subscription.queue = self._frames(subscription, now)
-                    except BehindHorizonError as error:
+                    except BehindError as error:
                         hit(CHANGE_LOG_NAMES)
                         raise BehindError(
                             f"{subscription.type_url}: {error}; reconnect with your versions"
@@ -266,8 +260,9 @@ class DeltaServer:
     def withholding(self) -> int:
         return sum(len(subscription.withheld) for subscription in self._ordered)
 
-    def statuses(self) -> tuple[TypeStatus, ...]:
-        return tuple(each.replies.status(each.type_url) for each in self._ordered)
+    def statuses(self, offset: float = 0.0) -> tuple[TypeView, ...]:
+        """*offset* is added to the times of this stream's monotonic clock."""
+        return tuple(each.replies.view(each.type_url, offset) for each in self._ordered)
 
     # -- parts of `receive` -------------------------------------------------------------------------------
 
@@ -293,13 +288,10 @@ class DeltaServer:
         return subscription
 
     def _answered(self, subscription: Subscription, request: DeltaRequest, now: float) -> bool:
-        if request.error is None:
-            current = subscription.replies.acknowledge(request.nonce, subscription.get)
-        else:
-            current = subscription.reject(request.nonce, request.error, now)
-        if not current:
-            self._stale()
-        return current and request.error is not None
+        if request.error is not None:
+            return subscription.reject(request.nonce, request.error, now)
+        subscription.replies.acknowledge(request.nonce, subscription.get)
+        return False
 
     def _names(self, subscription: Subscription, request: DeltaRequest, *, first: bool) -> None:
         had = subscription.wildcard
@@ -342,7 +334,7 @@ class DeltaServer:
                 self._unserved[type_url] = False
                 message = numbered_field(4, type_url.encode()) + numbered_field(5, b"unserved")
                 self._writing, self.writing_since = (None, ""), now
-                return Outgoing(type_url, Frame("unserved", message, 0, 0, 0), first=False)
+                return Outgoing(type_url, Frame("unserved", message, 0), first=False)
         return None
 
     def _frames(self, subscription: Subscription, now: float) -> tuple[Frame, ...]:

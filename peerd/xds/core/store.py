@@ -16,10 +16,6 @@ from peerd.xds.core.history import ChangeLog
 from peerd.xds.core.unsent import UnsentAddresses
 
 
-class UnknownTypeError(KeyError):
-    """The store does not have this type URL."""
-
-
 class ResourceStore:
     """Resources of the given types, each type with its change log.
 
@@ -37,8 +33,7 @@ class ResourceStore:
         sends_addresses: bool = True,
     ) -> None:
         self._collections = {
-            url: Collection(url, FrameWriter(url, instance, response_bytes), ChangeLog(log_names))
-            for url in types
+            url: Collection(FrameWriter(url, instance, response_bytes), ChangeLog(log_names)) for url in types
         }
         self.unsent: UnsentAddresses | None = None
         if not sends_addresses:
@@ -47,7 +42,8 @@ class ResourceStore:
         self._staged: dict[str, dict[str, Resource | None]] = {url: {} for url in self._collections}
         self._committed: dict[str, dict[str, Resource | None]] = {url: {} for url in self._collections}
         self._closing: dict[str, dict[str, Resource | None]] = {url: {} for url in self._collections}
-        self._head = 0
+        self.head = 0
+        """The newest committed revision."""
         self._closing_head = 0
         self.revision = 0
         """The revision of the last closed window. Streams see this revision."""
@@ -58,36 +54,26 @@ class ResourceStore:
         return tuple(self._collections)
 
     @property
-    def head(self) -> int:
-        """The newest committed revision."""
-        return self._head
-
-    @property
     def open(self) -> bool:
-        return self._head > self._closing_head
+        return self.head > self._closing_head
 
     def when_opened(self, callback: Callable[[], None]) -> None:
         self._on_open.append(callback)
 
     def collection(self, type_url: str) -> Collection:
-        """Return the resources of a type. Raises UnknownTypeError if the store does not have this type."""
-        try:
-            return self._collections[type_url]
-        except KeyError:
-            raise UnknownTypeError(type_url) from None
+        """Return the resources of a type. Raises KeyError if the store does not have this type."""
+        return self._collections[type_url]
 
     def stage(self, changes: Iterable[ResourceChange]) -> None:
-        """Collect changes for the next commit. After an UnknownTypeError, earlier changes stay staged."""
+        """Collect changes for the next commit. After a KeyError for a type, earlier changes stay staged."""
         for change in changes:
             self._stage(change)
 
     def commit(self, changes: Iterable[ResourceChange] = ()) -> int:
         """Stage *changes*, commit everything staged as one revision, and return that revision.
 
-        If the staged resources change nothing, the revision stays the same.
-
-        Raises:
-            UnknownTypeError: as `stage`; nothing is committed.
+        If the staged resources change nothing, the revision stays the same. After a KeyError, nothing is
+        committed.
         """
         self.stage(changes)
         changed = self.unsent is not None and self.unsent.take_changed()
@@ -98,15 +84,15 @@ class ResourceStore:
             staged.clear()
         if changed:
             opens = not self.open
-            self._head += 1
+            self.head += 1
             if opens:
                 for callback in self._on_open:
                     callback()
-        return self._head
+        return self.head
 
     def advance(self, revision: int) -> None:
         """Move `head` up to *revision*, so that a client from another store never sees a lower revision."""
-        self._head = max(self._head, revision)
+        self.head = max(self.head, revision)
 
     def close_window(self) -> Mapping[str, tuple[Published, ...]]:
         """Publish the committed changes at once (see `closing`)."""
@@ -118,7 +104,7 @@ class ResourceStore:
         Run the generator to its end before calling this method again. Later commits belong to the next
         window. Returns the actual changes by type. The result is empty if no window is open.
         """
-        self._closing_head = self._head
+        self._closing_head = self.head
         self._closing, self._committed = self._committed, {url: {} for url in self._collections}
         prepared = {}
         for url, collection in self._collections.items():

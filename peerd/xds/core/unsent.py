@@ -8,7 +8,7 @@ from collections.abc import Collection as Sized
 from collections.abc import Iterable
 
 from peerd.model.address import Service, Workload, parse_address_key
-from peerd.model.resource import ADDRESS, Resource
+from peerd.model.resource import Resource
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.collection import Collection, FrameWriter
 from peerd.xds.core.history import ChangeLog
@@ -18,7 +18,7 @@ class UnsentAddresses(Collection):
     """Answers the look-ups of a `Collection`. No stream may subscribe to it."""
 
     def __init__(self, writer: FrameWriter, log: ChangeLog) -> None:
-        super().__init__(ADDRESS, writer, log)
+        super().__init__(writer, log)
         self._records: dict[str, Workload | Service] = {}
         self._changed = False
 

@@ -61,8 +61,8 @@ async def _(world):
         await probe.ask(type_url, nonce="of-yesterday", error="shop/none: no")
     await world.pass_time(1)
     for type_url in (AUTHORIZATION, ADDRESS):
-        status = probe.status(type_url)
-        must(STATUS, status.outstanding == 1, f"{status.outstanding} ACKs are due for {type_url}, not 1")
+        status, due = probe.status(type_url), probe.outstanding(type_url)
+        must(STATUS, due == 1, f"{due} ACKs are due for {type_url}, not 1")
         must(STATUS, not status.error, f"a NACK with an unknown nonce was recorded: {status.error}")
         must(STATUS, not status.acked, f"an ACK with an unknown nonce was recorded: {status.acked}")
     world.scale("east", "web", 5)
@@ -85,11 +85,11 @@ async def _(world):
     await world.pass_time(1)
     policies = probe.of(AUTHORIZATION)
     assert len(policies) == 4, policies
-    must(STATUS, probe.status(AUTHORIZATION).outstanding == 4, "all 4 responses must await an ACK")
+    must(STATUS, probe.outstanding(AUTHORIZATION) == 4, "all 4 responses must await an ACK")
     for answered, left in ((1, 2), (3, 0)):
         await probe.ask(AUTHORIZATION, nonce=policies[answered].nonce)
         await world.pass_time(1)
-        count = probe.status(AUTHORIZATION).outstanding
+        count = probe.outstanding(AUTHORIZATION)
         must(STATUS, count == left, f"{count} responses await an ACK after the ACK of number {answered + 1}")
     await probe.close()
 
@@ -106,13 +106,13 @@ async def _(world):
     name = first.resources[0].name
     await probe.ask(AUTHORIZATION, nonce=first.nonce, error=f"{name}: too strict; really")
     await world.pass_time(1)
-    shown = probe.status(AUTHORIZATION).rejections
+    shown = probe.status(AUTHORIZATION).rejected
     must(STATUS, shown == ((name, "too strict; really"),), f"the NACK of {name} is shown as {shown}")
     world.put_policy("east", "pay")
     await world.pass_time(1)
     await probe.ask(AUTHORIZATION, nonce=probe.of(AUTHORIZATION)[-1].nonce)
     await world.pass_time(1)
-    shown = probe.status(AUTHORIZATION).rejections
+    shown = probe.status(AUTHORIZATION).rejected
     must(STATUS, shown, "a NACK was forgotten although the rejected resource did not change")
     await probe.close()
 

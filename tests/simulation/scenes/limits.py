@@ -103,7 +103,7 @@ async def _(world):
         names = [each.name for each in first.resources][:4]
         await probe.ask(ADDRESS, nonce=first.nonce, error="; ".join(f"{name}: no" for name in names))
         await world.pass_time(1)
-        kept = [name for name, _ in probe.status(ADDRESS).rejections]
+        kept = [name for name, _ in probe.status(ADDRESS).rejected]
         must(LIMITS, kept == names[:2], f"expected the first two rejections of {names}, got {kept}")
     await probe.close()
 

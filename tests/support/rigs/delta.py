@@ -3,12 +3,12 @@
 from peerd.limits import ACK_OVERDUE_S, WRITE_DEADLINE_S
 from peerd.model.resource import ADDRESS, AUTHORIZATION, Resource, ResourceChange
 from peerd.xds.ads import ztunnel_rules
-from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import DeltaResponse, Node, delta_request, parse_delta_request
 from peerd.xds.core.names import Interest
 from peerd.xds.core.protobuf import any_header, frame, version_of
 from peerd.xds.core.server import DeltaServer
 from peerd.xds.core.store import ResourceStore
+from tests.support.fakes.delta_client import DeltaClient
 
 NODE = Node(
     "ztunnel~10.0.0.1~ztunnel-1.istio-system~istio-system.svc.cluster.local",
@@ -92,14 +92,12 @@ class Driver:
         self.store = store
         self.clock = clock or FakeClock()
         self.interest = interest or Interest()
-        self.stale = 0
         self.server = DeltaServer(
             store,
             rules or ztunnel_rules(),
             self.interest,
             ack_overdue=ACK_OVERDUE_S,
             write_deadline=WRITE_DEADLINE_S,
-            stale=self._count_stale,
         )
         self.client = DeltaClient(types, NODE, held, on_demand=on_demand)
         self.log: list[DeltaResponse] = []
@@ -149,9 +147,6 @@ class Driver:
         self.store.commit(changes)
         for type_url, published in self.store.close_window().items():
             self.interest.publish(type_url, published)
-
-    def _count_stale(self):
-        self.stale += 1
 
 
 def names(response):

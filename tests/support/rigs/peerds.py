@@ -127,7 +127,7 @@ class Cluster:
         client = Ztunnel(self.name, self.bound["--xds-addr"], roots, self._token)
         self._clients.append(client)
         if before is not None:
-            client._machine = before._machine
+            client._versions = before._versions
             client.services, client.workloads = dict(before.services), dict(before.workloads)
             client.policies = dict(before.policies)
         await client.connect(PATIENCE)

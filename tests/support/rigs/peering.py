@@ -4,6 +4,7 @@ import asyncio
 import random
 import uuid
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import nullcontext
 
 import msgspec
 from msgspec.structs import replace
@@ -23,6 +24,7 @@ from peerd.model.federation import (
 )
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.resource import DELTA_METHOD
 from peerd.peering.access import PeerAuthorizer, PeerLocations
 from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.importer import Importer
@@ -34,6 +36,7 @@ from peerd.peering.dialer import Dialer
 from peerd.peering.link import LinkParts
 from peerd.peering.peers import PeerSnapshot, PeerTable
 from peerd.peering.server import PeerService
+from peerd.peering.targets import resolve_host
 from peerd.transport.address import split_address
 from peerd.transport.base import Channel
 from peerd.transport.http2 import Http2Channel, Http2Server
@@ -41,6 +44,25 @@ from peerd.transport.tls import TlsMaterial
 from peerd.xds.connections import ConnectionRegistry
 from tests.support.builders.mesh_certs import PEERD, Authority
 from tests.support.waiting import PATIENCE, until
+
+
+async def _nothing() -> None:
+    """Stand in for a derivation that has nothing to do."""
+
+
+def link_parts(**given) -> LinkParts:
+    """Return the parts of links. Unless *given* says otherwise, nothing is derived and no CA is followed."""
+    defaults = {
+        "resolve": resolve_host,
+        "owner": lambda _address: "",
+        "rules": HeartbeatRules(),
+        "derived": _nothing,
+        "publish": given.get("derived", _nothing),
+        "automatic": False,
+        "trusting": lambda _certificate: nullcontext(),
+        "open": lambda channel, _remote, hello: channel.open(DELTA_METHOD, hello.metadata()),
+    }
+    return LinkParts(**defaults | given)
 
 
 class TestTls:
@@ -108,7 +130,7 @@ class PeeringCluster:
         clock: Clock | None = None,
         connect: Callable[[str, int], Channel] | None = None,
         rules: HeartbeatRules | None = None,
-        derived: Callable[[], Awaitable[None]] = LinkParts.derived,
+        derived: Callable[[], Awaitable[None]] = _nothing,
         registry: ConnectionRegistry | None = None,
     ) -> None:
         self.name = name
@@ -137,7 +159,7 @@ class PeeringCluster:
             locations=self.locations,
             rules=rules,
         )
-        shared = LinkParts(
+        shared = link_parts(
             hello=Hello(name, instance or f"peerd-{name}", software="test"),
             namespace="istio-system",
             connect=connect or self.connect,

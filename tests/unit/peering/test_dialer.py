@@ -20,13 +20,12 @@ from peerd.peering.core.messages import Hello
 from peerd.peering.core.session import PeerState, ResumeState
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
-from peerd.peering.link import LinkParts
 from peerd.peering.peers import PeerTable
 from peerd.peering.targets import resolve_host
 from peerd.transport.base import Channel, PeerCertificate, StatusCode, StreamClosed
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.peering import service
+from tests.support.rigs.peering import link_parts, service
 from tests.support.waiting import until
 
 KEY = ObjectKey("istio-system", "west")
@@ -47,7 +46,7 @@ class Dialling:
         self.moved = asyncio.Event()
         importer = Importer(LocalCluster("east", "istio-system", "lineage"), lambda _changes: None)
         self.table = PeerTable(importer, SystemClock(), lambda _key: self.moved.set())
-        shared = LinkParts(
+        shared = link_parts(
             hello=Hello("east", "peerd-0"),
             namespace="istio-system",
             connect=self.connect,

@@ -14,11 +14,10 @@ from peerd.peering.core.messages import Hello
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
 from peerd.peering.core.session import PeerEvent, PeerState
 from peerd.peering.dialer import Dialer
-from peerd.peering.link import LinkParts
 from peerd.peering.peers import PeerTable
 from tests.support.fakes.memory_transport import MemoryNetwork
 from tests.support.rigs.delta import FakeClock
-from tests.support.rigs.peering import service
+from tests.support.rigs.peering import link_parts, service
 from tests.support.waiting import until
 from tests.unit.peering.west import EAST, INFO, KEY, REMOTE, received
 
@@ -38,7 +37,7 @@ class Stage:
         self._gone = 0
         self.importer = Importer(EAST, self._tell)
         self.table = PeerTable(self.importer, self.clock)
-        shared = LinkParts(
+        shared = link_parts(
             hello=Hello("east", "peerd-0"),
             namespace="istio-system",
             connect=self._connect,

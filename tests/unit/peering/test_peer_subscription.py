@@ -6,8 +6,8 @@ from peerd.limits import PEER_REASON_CHARACTERS, PEER_REFUSED_BYTES, PEER_VERSIO
 from peerd.model.resource import FEDERATED_SERVICE, digest
 from peerd.peering.core.messages import SYNC_NAME, PeerProtocolError, Sync, SyncState, encode_sync
 from peerd.peering.core.subscription import PeerSubscription, Phase, reasons
-from peerd.xds.core.messages import DeltaResponse, ReceivedResource, parse_delta_request
-from peerd.xds.core.protobuf import decode_frame, read_map_entry
+from peerd.xds.core.messages import DeltaResponse, parse_delta_request
+from peerd.xds.core.protobuf import ReceivedResource, decode_frame, read_map_entry
 
 
 class Importing(PeerSubscription):

@@ -19,10 +19,10 @@ def table():
 
 
 def test_a_link_writes_the_row_of_its_gateway(table):
-    entry = table.attach(KEY)
-    entry.fire(PeerEvent.OPENED)
-    entry.set_traffic(PeerTraffic("192.0.2.1:15012", 5))
-    entry.set_attempts(3, 9.0)
+    own = table.attach(KEY)
+    table.report(own, PeerEvent.OPENED)
+    own.traffic = PeerTraffic("192.0.2.1:15012", 5)
+    own.attempts, own.next_attempt = 3, 9.0
     (row,) = table.snapshot()
     assert (row.status.state, row.traffic.received_bytes) == (PeerState.SYNCING, 5)
     assert (row.attempts, row.next_attempt) == (3, 9.0)
@@ -30,7 +30,7 @@ def test_a_link_writes_the_row_of_its_gateway(table):
 
 @pytest.mark.parametrize("how", ["another link", "leave", "drop", "drop and put"])
 def test_updates_of_a_replaced_link_are_dropped(table, how):
-    entry = table.attach(KEY)
+    own = table.attach(KEY)
     if how == "another link":
         table.attach(KEY)
     elif how == "leave":
@@ -40,13 +40,13 @@ def test_updates_of_a_replaced_link_are_dropped(table, how):
         if how == "drop and put":
             table.put(REMOTE)
     before = table.snapshot()
-    entry.fire(PeerEvent.OPENED)
-    entry.set_traffic(PeerTraffic("192.0.2.9:15012", 5))
-    entry.set_attempts(3, 9.0)
+    table.report(own, PeerEvent.OPENED)
+    own.traffic = PeerTraffic("192.0.2.9:15012", 5)
+    own.attempts, own.next_attempt = 3, 9.0
     assert table.snapshot() == before
 
 
 def test_a_new_link_starts_with_figures_of_its_own(table):
-    table.attach(KEY).set_traffic(PeerTraffic("192.0.2.1:15012", 5))
+    table.attach(KEY).traffic = PeerTraffic("192.0.2.1:15012", 5)
     table.attach(KEY)
     assert table.snapshot()[0].traffic == PeerTraffic()

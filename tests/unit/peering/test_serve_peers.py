@@ -1,5 +1,7 @@
 """How many peers are served at once, and the size of messages to them."""
 
+import asyncio
+
 import msgspec
 import pytest
 from structlog.testing import capture_logs
@@ -7,6 +9,7 @@ from structlog.testing import capture_logs
 from peerd.api.envoy.discovery_pb2 import DeltaDiscoveryRequest
 from peerd.app.parts import SystemClock
 from peerd.limits import PEER_FRAME_BYTES, PEER_REPLICAS, PEERS_INBOUND, hits
+from peerd.model.audience import Audience
 from peerd.model.federation import PeerInfo, RemotePeer
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.kube.meta import ObjectKey
@@ -207,3 +210,31 @@ async def test_an_ending_stream_gets_nothing_more(west):
     west.service.commit_info(PeerInfo("west", "west-net", "cluster.local", "lineage", segment="acme"))
     with pytest.raises(StreamClosed, match="this cluster's segment changed"):
         await stream.receive()
+
+
+async def test_a_peer_that_is_barred_while_our_workloads_are_encoded_gets_nothing(west, monkeypatch):
+    waiting, encoded = asyncio.Event(), asyncio.Event()
+
+    async def encode_slowly():
+        waiting.set()
+        await encoded.wait()
+
+    monkeypatch.setattr(west.service._exports, "encode_workloads", encode_slowly)
+    channel = west.network.channel("west", certificate=CERTIFICATE)
+    stream = await channel.open(DELTA_METHOD, Hello("east", "a", network="west-net").metadata())
+    await stream.send(delta_request(FEDERATED_SERVICE, subscribe=("*",)))
+    await waiting.wait()
+    west.authorizer.set_importers(Audience(()))
+    west.service.authorize_again(lambda _cluster, _identity: True)
+    encoded.set()
+
+    with pytest.raises(StreamClosed, match="does not let cluster east import"):
+        await stream.receive()
+
+
+async def test_a_cluster_that_names_its_default_segment_still_announces_it(west):
+    west.service.commit_info(PeerInfo("west", "west-net", "cluster.local", "lineage", segment="default"))
+    stream = await west.open(DELTA_METHOD, "a")
+    await stream.send(delta_request(SEGMENT, subscribe=("*",)))
+
+    assert [each.name for each in parse_delta_response(await stream.receive()).resources] == ["default"]

@@ -9,9 +9,9 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD
 from peerd.transport.base import StreamClosed
 from peerd.xds.ads import AdsService, ztunnel_rules
 from peerd.xds.connections import ConnectionRegistry
-from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import parse_delta_response
 from peerd.xds.debug import DebugTypes
+from tests.support.fakes.delta_client import DeltaClient
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.delta import NODE, FakeClock, ztunnel_store
 

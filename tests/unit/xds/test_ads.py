@@ -22,9 +22,9 @@ from peerd.model.resource import (
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.admission import AdmissionLimits
 from peerd.xds.ads import AdsStream, ztunnel_rules
-from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import Node, delta_request
 from peerd.xds.core.server import DeltaServer
+from tests.support.fakes.delta_client import DeltaClient
 from tests.support.rigs.delta import NODE, Missing, drop, names, policy, put
 from tests.support.rigs.streams import ending
 from tests.support.waiting import until
@@ -203,7 +203,7 @@ async def test_the_registry_shows_how_far_each_stream_has_got(service):
     assert service.registry.pushes == {ADDRESS: 2, AUTHORIZATION: 2}
     for views in (service.registry.push_sizes, service.registry.push_times):
         assert {url: view.count for url, view in views.items()} == {ADDRESS: 2, AUTHORIZATION: 2}
-    assert service.registry.push_sizes[ADDRESS].sum == service.registry.pushed_bytes[ADDRESS] > 0
+    assert service.registry.push_sizes[ADDRESS].sum > 0
     await stream.half_close()
     assert await stream.receive() is None
     await until(lambda: len(service.registry) == 0, pause=0)
@@ -216,7 +216,8 @@ async def test_a_refusal_is_counted_once_for_each_response(service):
     refusal = client.reject(await response(stream), {"a": "no"})
     for message in (refusal, refusal, delta_request(ADDRESS, nonce="never", error="no"), refusal):
         await stream.send(message)
-    await until(lambda: service.registry.stale_nonces == 3, pause=0)
+    await stream.half_close()
+    await until(lambda: len(service.registry) == 0, pause=0)
     assert service.registry.rejects == {ADDRESS: 1}
 
 

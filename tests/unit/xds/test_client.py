@@ -3,15 +3,14 @@
 import pytest
 
 from peerd.model.resource import ADDRESS, AUTHORIZATION
-from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import (
     DeltaResponse,
     MalformedMessageError,
-    ReceivedResource,
     UnexpectedRequestError,
     parse_delta_request,
 )
-from peerd.xds.core.protobuf import read_map_entry
+from peerd.xds.core.protobuf import ReceivedResource, read_map_entry
+from tests.support.fakes.delta_client import DeltaClient
 from tests.support.rigs.delta import NODE
 
 

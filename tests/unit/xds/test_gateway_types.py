@@ -163,9 +163,9 @@ def test_a_rejection_lasts_until_the_client_gets_another_payload():
     out = machine.outgoing()
     machine.request(delta_request(ENDPOINT, nonce=out.frame.nonce, error="x: no"))
     (status,) = machine.server.statuses()
-    assert status.rejections == (("x", "no"),)
+    assert status.rejected == (("x", "no"),)
     place.move(b"far")
     machine.server.review()
     assert seen(machine) == {"x": b"far"}
     (status,) = machine.server.statuses()
-    assert status.rejections == ()
+    assert status.rejected == ()

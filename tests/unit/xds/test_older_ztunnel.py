@@ -20,11 +20,11 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.model.ztunnel_features import lacking
 from peerd.xds.core.address import decode_address, encode_address
 from peerd.xds.core.authorization import decode_policy, encode_policy
-from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import parse_delta_response
 from peerd.xds.core.older import for_older
 from peerd.xds.core.server import Outgoing
 from peerd.xds.older_ztunnels import OlderZtunnels
+from tests.support.fakes.delta_client import DeltaClient
 from tests.support.reported import Reported
 from tests.support.rigs.delta import NODE, drop, ztunnel_store
 from tests.support.waiting import until

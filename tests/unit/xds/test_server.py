@@ -82,11 +82,11 @@ def test_an_ack_is_counted_by_its_nonce_and_a_stale_one_ignored():
     driver.publish(put("w"))
     response = driver.send()
     driver.request(delta_request(ADDRESS, nonce="stale"))
-    assert driver.stale == 1
-    assert driver.server.statuses()[1].outstanding == 1
+    replies = driver.server._subscriptions[ADDRESS].replies
+    assert len(replies.outstanding) == 1
     driver.request(driver.client.accept(response))
     status = driver.server.statuses()[1]
-    assert (status.outstanding, status.acked, status.sent) == (0, response.nonce, response.nonce)
+    assert (len(replies.outstanding), status.acked, status.sent) == (0, response.nonce, response.nonce)
 
 
 def test_rejected_resources_are_recorded_and_not_sent_again():
@@ -94,11 +94,11 @@ def test_rejected_resources_are_recorded_and_not_sent_again():
     driver.publish(put("good"), put("a"), put("b"))
     response = driver.send()
     driver.request(delta_request(ADDRESS, nonce=response.nonce, error="a: no; way: out; b: bad: very"))
-    assert dict(driver.server.statuses()[1].rejections) == {"a": "no; way: out", "b": "bad: very"}
+    assert dict(driver.server.statuses()[1].rejected) == {"a": "no; way: out", "b": "bad: very"}
     assert driver.settle() == []
     driver.publish(put("a", b"2"))
     assert names(driver.step()) == ["a"]
-    assert dict(driver.server.statuses()[1].rejections) == {"b": "bad: very"}
+    assert dict(driver.server.statuses()[1].rejected) == {"b": "bad: very"}
 
 
 def test_unknown_names_in_a_nack_are_part_of_the_reason():
@@ -107,7 +107,7 @@ def test_unknown_names_in_a_nack_are_part_of_the_reason():
     gone = [f"gone-{index}: bad" for index in range(5_000)]
     text = "; ".join([*gone, "a: no", *gone, ""])
     driver.request(delta_request(ADDRESS, nonce=driver.send().nonce, error=text))
-    assert driver.server.statuses()[1].rejections == (
+    assert driver.server.statuses()[1].rejected == (
         ("", "; ".join(gone)),
         ("a", "; ".join(["no", *gone])),
     )
@@ -118,7 +118,7 @@ def test_a_nack_is_known_by_error_detail_alone():
     driver = connected()
     driver.publish(put("a"))
     driver.request(delta_request(ADDRESS, nonce=driver.send().nonce, error=""))
-    assert driver.server.statuses()[1].rejections == (("", ""),)
+    assert driver.server.statuses()[1].rejected == (("", ""),)
 
 
 def test_rejections_are_kept_up_to_a_limit():
@@ -128,7 +128,7 @@ def test_rejections_are_kept_up_to_a_limit():
     before = hits(REJECTIONS_PER_STREAM)
     text = "; ".join(f"n{index}: bad" for index in range(count))
     driver.request(delta_request(ADDRESS, nonce=driver.send().nonce, error=text))
-    assert len(driver.server.statuses()[1].rejections) == REJECTIONS_PER_STREAM.value
+    assert len(driver.server.statuses()[1].rejected) == REJECTIONS_PER_STREAM.value
     assert hits(REJECTIONS_PER_STREAM) == before + 5
 
 
@@ -522,4 +522,4 @@ def test_an_ack_of_an_unknown_type_needs_the_full_parser():
     driver.open()
     assert not driver.server.acknowledge(ADDRESS.encode(), "")
     assert driver.server.acknowledge(ADDRESS.encode(), "stale")
-    assert driver.stale == 1
+    assert driver.server.statuses()[1].acked == ""

@@ -8,10 +8,9 @@ from peerd.limits import RESPONSE_BYTES, hits
 from peerd.model.address import NetworkAddress
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.model.steps import run_to_end
-from peerd.xds.core.history import BehindHorizonError, Difference
-from peerd.xds.core.messages import parse_delta_response
+from peerd.xds.core.history import Difference
+from peerd.xds.core.messages import BehindError, parse_delta_response
 from peerd.xds.core.protobuf import map_entry
-from peerd.xds.core.store import UnknownTypeError
 from tests.support.rigs.delta import drop, policy, put, resource, ztunnel_store
 
 
@@ -90,10 +89,10 @@ def test_the_first_commit_opens_a_window_and_the_next_one_does_not():
 
 def test_a_type_that_is_not_held_is_refused_and_commits_nothing():
     store = ztunnel_store()
-    with pytest.raises(UnknownTypeError):
+    with pytest.raises(KeyError):
         store.commit([put("w", type_url="other")])
     assert store.head == 0
-    with pytest.raises(UnknownTypeError):
+    with pytest.raises(KeyError):
         store.collection("other")
 
 
@@ -104,7 +103,7 @@ def test_changes_since_a_revision_are_merged_in_order():
     publish(store, drop("brief"), put("flaps", b"2"), put("new"))
     frames = store.collection(ADDRESS).changes(start)
     assert contents(frames) == ({"kept": b"2", "flaps": b"2", "new": b""}, {"goes"})
-    assert (frames[0].resources, frames[0].removals) == (3, 1)
+    assert len(frames) == 1
 
 
 def test_a_type_without_changes_sends_nothing():
@@ -136,7 +135,7 @@ def test_changes_from_before_the_horizon_are_refused():
     collection = store.collection(ADDRESS)
     assert collection.log.horizon == 2
     assert contents(collection.changes(2))[0].keys() == {"n1", "n2", "n3"}
-    with pytest.raises(BehindHorizonError):
+    with pytest.raises(BehindError):
         collection.changes(start)
 
 
@@ -156,16 +155,15 @@ def test_an_answer_past_the_message_limit_comes_in_several_and_is_counted():
     assert len(frames) > 3
     assert max(len(each.message) for each in frames) < 320
     assert contents(frames)[0].keys() == {*(f"n{index}" for index in range(9)), "gone"}
-    assert sum(each.resources for each in frames) == 10
+    assert sum(len(parse_delta_response(each.message).resources) for each in frames) == 10
     assert len({each.nonce for each in frames}) == len(frames)
     assert {each.revision for each in frames} == {1}
 
 
-def test_chunks_count_resources_and_removals_apart():
-    store = ztunnel_store(response_bytes=100)
-    frames = store.collection(ADDRESS).answer("x", (), [f"removed-{index}-{'x' * 30}" for index in range(5)])
-    assert sum(each.removals for each in frames) == 5
-    assert sum(each.resources for each in frames) == 0
+def test_removals_past_the_message_limit_come_in_several_messages_too():
+    names = [f"removed-{index}-{'x' * 30}" for index in range(5)]
+    frames = ztunnel_store(response_bytes=100).collection(ADDRESS).answer("x", (), names)
+    assert contents(frames) == ({}, set(names))
     assert len(frames) > 1
 
 

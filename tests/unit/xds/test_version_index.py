@@ -4,7 +4,7 @@ import pytest
 
 from peerd.model.resource import ADDRESS
 from peerd.model.steps import run_to_end
-from peerd.xds.core.history import Difference, MalformedVersionsError
+from peerd.xds.core.history import Difference
 from peerd.xds.core.protobuf import map_entry, numbered_field
 from tests.support.rigs.delta import drop, put, resource, ztunnel_store
 
@@ -62,7 +62,7 @@ def test_a_map_entry_encoded_another_way_is_understood():
     "entry", [b"\x0a\x05ab", b"\x0a", b"\x08\x01", b"\x0a\x01\xff", b"\x0a" + b"\xff" * 11]
 )
 def test_versions_that_are_no_map_entries_are_refused(entry):
-    with pytest.raises(MalformedVersionsError):
+    with pytest.raises(ValueError, match="initial_resource_versions"):
         compare(ztunnel_store().collection(ADDRESS), (entry,))
 
 

@@ -1,4 +1,4 @@
-"""The client side of a delta stream, without IO. The tests and the demo's ztunnel use it.
+"""The client side of a delta stream, without IO.
 
 `receive` decodes a response; other methods return requests, which the caller sends. Call `accept` or `reject`
 for each response, in the order of arrival. The client applies a response only during that call.
