@@ -234,7 +234,8 @@ class RootConfigMaps:
         self._compare(key)
 
     async def _apply(self, key: ObjectKey) -> None:
-        wanted = self._wanted[key.name]
+        if (wanted := self._wanted.get(key.name)) is None:
+            return  # the revocation list was removed while its write waited
         manifest = {
             "metadata": {"namespace": key.namespace, "name": key.name, "labels": _LABELS},
             "data": wanted,

@@ -177,6 +177,18 @@ async def test_a_revocation_list_has_a_config_map_of_its_own():
 
 
 @virtual
+async def test_a_revocation_list_that_is_removed_before_its_write_is_not_written():
+    permit = Permission()
+    permit.held = False
+    async with running("shop", permit=permit) as (server, maps):
+        maps.set_ca(CaBundle(FIRST.certificate, FIRST.key, (), FIRST.roots, crl=b"-----BEGIN X509 CRL-----"))
+        maps.set_ca(SECOND)
+        permit.held = True
+        await asyncio.sleep(3)
+        assert (roots(server), roots(server, CRL_CONFIG_MAP)) == ({"shop": pem(SECOND)}, {})
+
+
+@virtual
 async def test_only_the_lease_holder_writes():
     permit = Permission()
     permit.held = False
