@@ -326,6 +326,11 @@ class World:
         return Encoding()
 
     @property
+    def transformations(self) -> int:
+        """The calls of derivation functions since the start."""
+        return self.engine.runs
+
+    @property
     def idle(self) -> bool:
         """Whether everything is derived. After a commit, a large change may need further batches."""
         return self.engine.idle

@@ -83,7 +83,7 @@ class BusyNode:
         )
 
     def _counts(self):
-        runs = max(to.peerd.world.engine.runs for to in self._mesh.east.replicas if to.running)
+        runs = max(to.peerd.world.transformations for to in self._mesh.east.replicas if to.running)
         return runs, self._mesh.fabric.events.total(), self._envoys.reconnects.total()
 
     async def _follow(self, marks):

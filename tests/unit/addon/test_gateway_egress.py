@@ -113,8 +113,8 @@ def test_the_work_for_a_new_caller_does_not_grow_with_the_names():
             service(f"s{n}", GLOBAL, annotations=ANY, clusterIP=f"10.96.9.{n + 1}") for n in range(count)
         )
         east = mixed(*names, egress("", TO_GATEWAY), egress("job", TO_SHOP), WEB).east
-        before = east.world.engine.runs
+        before = east.world.transformations
         write(east, JOB)
-        return east.world.engine.runs - before
+        return east.world.transformations - before
 
     assert runs(20) == runs(2)

@@ -358,8 +358,8 @@ def test_a_wider_export_with_the_same_waypoint_is_a_way_round(objects, wider):
 def test_other_services_and_their_pods_cause_no_work_for_a_restricted_one():
     def work(*objects):
         cluster = west(exported("web"), pod("pay-1", "pay", "10.0.0.1"), *objects)
-        before = cluster.world.engine.runs
+        before = cluster.world.transformations
         cluster.apply([pod("web-1", "web", "10.0.0.2")])
-        return cluster.world.engine.runs - before
+        return cluster.world.transformations - before
 
     assert work(exported("pay", "east")) == work(exported("pay"))

@@ -79,9 +79,9 @@ def test_one_changed_pod_costs_the_same_among_ten_as_among_five_hundred():
     runs = []
     for count in (10, 500):
         cluster = west(*[pod(f"p{i}", "reviews", f"10.6.{i // 250}.{i % 250 + 1}") for i in range(count)])
-        before = cluster.world.engine.runs
+        before = cluster.world.transformations
         cluster.apply([pod("p1", "reviews", "10.6.0.2", ready=False)])
-        runs.append(cluster.world.engine.runs - before)
+        runs.append(cluster.world.transformations - before)
         assert sum(part.healthy for part in cluster.exports["shop/reviews"].capacity) == count + 1
     assert runs[0] == runs[1]
 

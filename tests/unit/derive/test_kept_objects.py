@@ -51,10 +51,10 @@ def test_a_service_of_five_pods_keeps_few_objects():
 
 def test_the_readiness_of_pods_in_a_slice_causes_no_work():
     world = world_of(1)
-    before = world.engine.runs
+    before = world.transformations
     world.apply(application(0, ready=False)[-1:])
     finish(world)
-    assert world.engine.runs == before
+    assert world.transformations == before
 
 
 def test_a_change_is_freed_before_the_rest_of_its_batch_is_read():

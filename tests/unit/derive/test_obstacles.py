@@ -289,10 +289,10 @@ def test_replacing_a_pod_changes_no_status_and_costs_the_same_in_a_large_service
     def cost(size):
         cluster = guarded(allow(rule(principals=[OURS])))
         cluster.apply([replica(number) for number in range(1, size)])
-        before, runs = (dict(cluster.federation), dict(cluster.diagnostics)), cluster.world.engine.runs
+        before, runs = (dict(cluster.federation), dict(cluster.diagnostics)), cluster.world.transformations
         for change in (gone("Pod", "shop", "web-1"), replica(250)):
             cluster.apply([change])
             assert (cluster.federation, cluster.diagnostics) == before
-        return cluster.world.engine.runs - runs
+        return cluster.world.transformations - runs
 
     assert cost(60) == cost(3)

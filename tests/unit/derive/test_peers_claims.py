@@ -133,14 +133,14 @@ def test_endpoints_that_share_an_address_cost_the_same_each():
     east.apply([peer_info("flat"), ImportChange(WEST, "shop/reviews", exported("reviews", 0))])
 
     def runs(numbers):
-        before = east.world.engine.runs
+        before = east.world.transformations
         for start in numbers[::32]:
             same = b"\x0a\x01\x00\x01"
             batch = [workload("west", start + n, network="flat", addresses=(same,)) for n in range(32)]
             east.world.apply([ImportedWorkloadChange(WEST, each.uid, each) for each in batch])
             assert east.world.work()
             east.world.commit()
-        return east.world.engine.runs - before
+        return east.world.transformations - before
 
     first = runs(range(320))
     assert runs(range(320, 640)) <= first

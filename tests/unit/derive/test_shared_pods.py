@@ -45,7 +45,7 @@ class Work(NamedTuple):
 
 
 def derive(cluster, changes):
-    lines, before, tracer = 0, cluster.world.engine.runs, sys.gettrace()
+    lines, before, tracer = 0, cluster.world.transformations, sys.gettrace()
 
     def count(_frame, event, _argument):
         nonlocal lines
@@ -60,7 +60,7 @@ def derive(cluster, changes):
         sys.settrace(tracer)
     cluster.take(commit)
     cluster.apply([])  # a global name may still need its address
-    return Work(cluster.world.engine.runs - before, lines)
+    return Work(cluster.world.transformations - before, lines)
 
 
 def selected_by(names, change):

@@ -125,9 +125,9 @@ def test_work_of_a_change_does_not_grow_with_the_cluster():
         pods = [pod(f"web-{i}", "web", f"10.0.{i // 256}.{i % 256}") for i in range(size)]
         follower = Follower()
         follower.apply([service("web"), *pods])
-        before = follower.world.engine.runs
+        before = follower.world.transformations
         follower.world.apply([pod("web-5", "web", "10.0.0.5", ready=False)])
         commit = finish(follower.world)
         assert [name for name, _ in commit.addresses] == ["Kubernetes//Pod/shop/web-5"]
         # One function runs for the Pod itself, and two for the capacity of its Service and its ports.
-        assert follower.world.engine.runs - before == 3
+        assert follower.world.transformations - before == 3

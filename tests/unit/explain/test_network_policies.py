@@ -251,9 +251,9 @@ def test_one_more_equal_pod_costs_no_more_work_with_policies_than_without():
 
     def work(*policies):
         west = mesh_of(west=[replica(1), *policies]).clusters["west"]
-        before = west.world.engine.runs
+        before = west.world.transformations
         west.apply([put("Pod", replica(2))])
-        return west.world.engine.runs - before
+        return west.world.transformations - before
 
     assert work(NEIGHBOURS_IN, CLUSTER_OUT) == work()
 

@@ -160,9 +160,9 @@ def test_a_moved_gateway_of_our_network_reaches_workloads_in_small_batches_and_i
 def test_a_second_link_on_our_network_does_not_derive_the_workloads_again():
     def runs(count):
         cluster = linked(east(*many_pods(count, "own", block=9)), west(*many_pods(count)))
-        before = cluster.world.engine.runs
+        before = cluster.world.transformations
         cluster.apply([remote_gateway("westmost", "flat", "198.51.100.30")])
-        return cluster.world.engine.runs - before
+        return cluster.world.transformations - before
 
     assert runs(100) == runs(10)
 
@@ -176,12 +176,12 @@ def test_the_cost_of_a_new_endpoint_or_a_note_on_the_gateway_does_not_grow_with_
     def runs(count):
         exporter = west(*many_pods(count))
         cluster = linked(east(), exporter)
-        before = cluster.world.engine.runs
+        before = cluster.world.transformations
         exporter.apply([pod("new", "reviews", "10.3.0.1")])
         cluster.pull("west", exporter)
         cluster.apply([edited(labels={"topology.kubernetes.io/region": "eu", "team": "blue"})])
         assert len(cluster.workloads_of(NAME)) == count + 1
-        return cluster.world.engine.runs - before
+        return cluster.world.transformations - before
 
     assert runs(100) == runs(10)
 

@@ -13,9 +13,9 @@ def runs_for_first_result(health, names):
 
     mesh = Mesh(objects=objects)
     mesh.results("west", None)
-    before = mesh.east.world.engine.runs
+    before = mesh.east.world.transformations
     mesh.probed("west", health)
-    return mesh.east.world.engine.runs - before
+    return mesh.east.world.transformations - before
 
 
 def test_only_a_bad_result_costs_more_with_more_names():

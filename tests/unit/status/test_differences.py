@@ -324,9 +324,9 @@ def test_a_policy_costs_only_work_for_the_services_that_it_concerns():
         objects += [policy(app, A, labels={"app": app}) for app in apps]
         world, counts = cluster("east", *objects).world, []
         for change in (policy("app0", B, labels={"app": "app0"}), policy("all", GET)):
-            before = world.engine.runs
+            before = world.transformations
             world.apply([change])
-            counts += [len(finish(world).exports), world.engine.runs - before]
+            counts += [len(finish(world).exports), world.transformations - before]
         return counts
 
     small, large = runs(5), runs(50)
