@@ -36,6 +36,7 @@ class Spread(Record, frozen=True):
     renewed_parts: int  # when it changes by one, they replace a quarter
     keeps_zone: bool  # a rule selects zones
     has_fallback: bool  # the gateway's plain endpoint stays, in case istiod lacks the others for a moment
+    weighs_localities: bool  # Envoys choose a locality first, whose weight includes the dropped endpoints
     own_parts: int = 0  # as `renewed_parts`, for our own reconnects. In a sum, the two could cancel out
     rounds_up: bool = False  # only the networks of a few sizes exist
     only_reconnects: bool = False  # a rule selects some of the peer's zones, so each keeps its plain endpoint
@@ -60,9 +61,8 @@ class Spread(Record, frozen=True):
         if not (parts := (theirs + ours) % RECONNECT_PARTS):
             return [group(first, self.endpoints, weight)]
         moved = ceil(weight * parts / RECONNECT_PARTS)
-        rest = group(
-            _SUBZONES[theirs == RECONNECT_PARTS, ours == RECONNECT_PARTS], self.endpoints, weight - moved
-        )
+        left = weight - moved if self.weighs_localities else weight  # or else Envoy drops the moved part
+        rest = group(_SUBZONES[theirs == RECONNECT_PARTS, ours == RECONNECT_PARTS], self.endpoints, left)
         reconnected = group(first, ceil(self.endpoints * moved / weight), moved)
         return (
             [reconnected._replace(weight=weight)]

@@ -246,9 +246,15 @@ def _demand(
     # No request uses such a WorkloadEntry, so a reconnect would only cost writes.
     is_unused = peer.envoy.entry is not None and not peer.envoy.entry.is_selected
     generation, renewed_parts = ("0", 0) if is_unused else (behind.generation, behind.renewed_parts)
+    has_priorities = any(to.locality and to.locality.failover_priority for to in name.requests.policies)
     return _SpreadDemand(
         spread=Spread(
-            min(needed, most), generation, renewed_parts, settings.selects_zones, not settings.distributes
+            min(needed, most),
+            generation,
+            renewed_parts,
+            keeps_zone=settings.selects_zones,
+            has_fallback=not settings.distributes,
+            weighs_localities=settings.distributes or has_priorities or name.preference.levels > 1,
         ),
         needed=needed,
         at_failover=min(at_failover, most),

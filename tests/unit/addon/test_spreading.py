@@ -188,6 +188,14 @@ def test_a_reconnect_replaces_all_endpoints_in_parts_and_overloads_none(host, co
     assert max(len(after - before) for before, after in pairwise(seen)) <= len(seen[0]) // 3 + 1
 
 
+@pytest.mark.parametrize("parts", [1, 2, 3])
+def test_a_peer_keeps_its_share_during_a_reconnect(parts):
+    mesh = behind_ingress()
+    scale(mesh, "west", 20)
+    announce(mesh, renewed_parts=parts)
+    assert mesh.of_envoys()["west"] == pytest.approx(20, rel=0.03)
+
+
 def pools_to_west(mesh):
     return [key for key, link in mesh.east.envoy_pools.items() if link == "istio-system/west"]
 
