@@ -124,6 +124,9 @@ class Urgencies:
         imports = self._names.imports_of(ctx, key)
         old, new = self._peers(imports, key), self._peers([accepted.newest(to) for to in imports], key)
         encoding = self._encoding(key)
+        is_worse = (to.backend.priority > old.get(link, to).backend.priority for link, to in new.items())
+        if encoding.has_entries and any(is_worse):
+            return None  # the gateways of WorkloadEntries follow at once, so waiting would only cost writes
         ours = _Ours(
             routing.local_pods(ctx, service, key),
             routing.min_ready(ctx, key),
@@ -132,9 +135,6 @@ class Urgencies:
         )
         slow, was_called, called = self._slow_gateways(), _called(old, ours), _called(new, ours)
         is_futile = was_called < called and _fault(old, ours) < _FAILING <= _fault(new, ours)
-        has_failure = not is_futile and any(_is_worse(to, old.get(link, to)) for link, to in new.items())
-        if has_failure and encoding.has_entries:
-            return None  # WorkloadEntries must follow a failure at once
         for links in self._callable(service, key, {**old, **new}):
             before, after = ({link: to for link, to in each.items() if link in links} for each in (old, new))
             if _cannot_wait(before, after, ours, slow):
@@ -207,10 +207,6 @@ def _are_needed(returning: list[_Peer], working: list[_Peer], ours: _Ours) -> bo
 
 def _parts(service: FederatedService) -> set[object]:
     return {*service.served_ports, *(group.labels for group in service.groups.groups)}
-
-
-def _is_worse(new: _Peer, old: _Peer) -> bool:
-    return new.backend.priority > old.backend.priority
 
 
 def _fault(peers: _Peers, ours: _Ours) -> tuple[int, bool]:

@@ -20,6 +20,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.model.address import Locality, ServicePorts, Workload
+from peerd.model.routing import Health
 from peerd.routing.remote_endpoints import remote_ports, remote_uid, remote_workloads
 from peerd.routing.traffic_distribution import fill_locality, main_locality
 
@@ -46,7 +47,7 @@ class PeerGatewayEndpoints:
         subsets: Collection[str, SubsetAssignment],
     ) -> None:
         self._ports = given.global_services.ports
-        self._gateways = given.gateways
+        self._gateways, self._sources = given.gateways, given.global_services.accepted.newest_sources
         self._switched_off = switched_off
         self._spreads = spreads
         peers = engine.derive_many(
@@ -72,6 +73,8 @@ class PeerGatewayEndpoints:
             is_switched = False  # no healthier peer takes the calls of this name
         elif is_off or not entry.is_selected:
             weight = entry.weight_if_healthy  # no call uses the entry, so it need not follow the health
+        elif is_switched and weight != entry.weight_if_healthy and self._has_returned(ctx, imported):
+            weight = entry.weight_if_healthy  # the gateway is back, and the name only waits for its turn
         uid = self._uid(ctx, imported, key)
         localities = [
             fill_locality(capacity.locality, origin.locality) for capacity in imported.service.capacity
@@ -96,18 +99,20 @@ class PeerGatewayEndpoints:
             )
         return {each.uid: each for each in _with_spread_endpoints(workload, spread, locality)}
 
+    def _has_returned(self, ctx: Context, imported: Import) -> bool:
+        source = ctx.get(self._sources, imported.origin.peer)
+        newest = source.origin_of(imported.service.resource_name) if source else imported.origin
+        return newest.gateway_health is newest.service_health is Health.GOOD
+
     def _uid(self, ctx: Context, imported: Import, key: str) -> str:
         """Return the uid for a peer's Workload of the hostname *key*. It determines the WorkloadEntry's name.
 
-        If possible, it is the uid that a release without mirrors gives its first WorkloadEntry. After a
-        rollback, that release then changes the object in place. Otherwise its deletion of this one could
-        overtake its creation of another.
+        If possible, it is that of the import's first remote Workload, which names the stored entries. With
+        another name, the deletion of an old entry could overtake the creation of the new one.
         """
         gateways = self._gateways.for_calls(ctx, imported.origin.peer, imported.origin.network)
-        without_mirrors = (
-            remote_workloads(imported, gateways[:1], (), own_network="") if key == imported.key else {}
-        )
-        return next(iter(without_mirrors), "") or remote_uid(imported, key)
+        usual = remote_workloads(imported, gateways[:1], (), own_network="") if key == imported.key else {}
+        return next(iter(usual), "") or remote_uid(imported, key)
 
 
 def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) -> list[Workload]:

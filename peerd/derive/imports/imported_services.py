@@ -221,6 +221,7 @@ class Imports:
         # The number of a peer's endpoints on our network, and the capacity of those that are ready.
         self.endpoints = engine.derive_many("endpoints of imports", by_host, self._of_present_host)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
+        self.newest_sources = sources  # by link. An import may still wait for them
         # With mirrors, a service learns the health of all its peers in one step, so its calls move only once.
         self.waiting = waiting = WaitingImports(self._lag_of, self._derive_again)
         pace = Stepwise if given.settings.mode.has_istiod else Gradual

@@ -19,7 +19,7 @@ from peerd.xds.core.store import ResourceStore
 from tests.support.builders.attached import TO_SERVICE, policy, waypoint
 from tests.support.rigs.addon import BY_RULE, HTTP, IN_MESH, Addon, routed
 from tests.support.rigs.clusters import namespace, put_all, remote_gateway, service
-from tests.support.rigs.routing import ADDRESSES, FAILING, GOOD, RECOVERING, pods
+from tests.support.rigs.routing import ADDRESSES, FAILING, GOOD, RECOVERING, pods, scale
 from tests.support.rigs.worlds import finish
 from tests.support.waiting import cancel
 
@@ -92,6 +92,21 @@ def test_steps_rewrite_no_entry_and_the_status_and_the_switch_come_with_the_last
         switches = [any(key[1] == "gateways" for key, _ in commit.mirrored) for commit in commits]
         assert switches == [bool(commit.federation) for commit in commits] == [False, False, True]
         assert not any(commit.generated for commit in commits)
+
+
+@pytest.mark.parametrize(
+    "history",
+    [[{"west": FAILING}, {"west": RECOVERING}, {"west": GOOD}], [{"west": FAILING}, {"north": FAILING}]],
+    ids=["a return", "a second failure"],
+)
+def test_no_entry_is_deleted_because_a_name_waits_for_its_turn(history):
+    mesh = only_in_peers()
+    scale(mesh, "west", 1)
+    mesh.east.world.let_imports_wait(lambda: frozenset({"istio-system/west", "istio-system/north"}))
+    entries = {key for key in mesh.east.generated if key.startswith("WorkloadEntry/")}
+    for healths in history:
+        list(each_step(mesh, verdicts(**healths)))
+        assert entries <= mesh.east.generated.keys()
 
 
 def test_a_withdrawn_permission_does_not_wait_for_steps():
