@@ -76,8 +76,10 @@ class OwnersRules:
         told = peer.service.protection
         missed = rules.missed_by(told)
         if not missed:
-            # A peer without Pods has keys only for subsets by labels. Our waypoint would undo its choice.
-            chooses = peer.service.has_own_pods or bool(peer.service.groups.keys)
+            # A peer without Pods has keys only for subsets by labels. Our waypoint would undo the choice of
+            # its route.
+            has_routes = any(told.traffic_digests[:1]) or told.route_parents
+            chooses = peer.service.has_own_pods or bool(peer.service.groups.keys and has_routes)
             return chooses or rules.are_all_in(told) or self._may_refuse_waypoint()
         if in_window:
             return True
