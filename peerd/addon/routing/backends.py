@@ -43,11 +43,8 @@ class IstiodDangers(Dangers):
     def _of_name(self, ctx: Context, key: str, name: GlobalName) -> FoundDangers:
         # An unmixed global name stays with our ready Pods anyway.
         own = self._names.own_service(ctx, name) if name.peers and not ctx.get(self._merged, key) else None
-        return (
-            {}
-            if own and self._facts.exports.count_endpoints(ctx, own.key)
-            else super()._of_name(ctx, key, name)
-        )
+        stays_here = own and self._facts.exports.count_endpoints(ctx, own.key)
+        return {} if stays_here else super()._of_name(ctx, key, name)
 
     def _other_port(self, ctx: Context, key: str, link: Gateway) -> int | None:
         network = remote_network(link, ctx.same(self._given.inputs.views))
@@ -91,7 +88,7 @@ class IstiodBackends(Backends):
         merged: Collection[str, ServiceInfo],
         waypoints: PeerWaypoints,
     ) -> None:
-        self._merged, self._waypoints = merged, waypoints
+        self.merged, self._waypoints = merged, waypoints
         super().__init__(
             engine, given, facts, IstiodDangers(engine, given, facts, merged), facts.outbound.blocked
         )
@@ -100,7 +97,7 @@ class IstiodBackends(Backends):
         self, ctx: Context, to: Import, key: str, mismatch: Mismatch, *, sidecars: bool
     ) -> tuple[Verdict, Reason | None]:
         verdict, reason = super()._verdict(ctx, to, key, mismatch, sidecars=sidecars)
-        info = None if reason else ctx.get(self._merged, key)
+        info = None if reason else ctx.get(self.merged, key)
         stands_by = info is not None and self._waypoints.standby_cause(ctx, info, to, key.partition("/")[2])
         return Verdict.STRICT_STANDBY if stands_by else verdict, reason
 

@@ -1,7 +1,5 @@
 """Limits the decisions of routing to what istiod's proxies can follow, and answers what only they need."""
 
-from functools import partial
-
 from msgspec.structs import replace
 
 from peerd.addon.routing.backends import IstiodBackends
@@ -41,8 +39,7 @@ class IstiodRouting(Routing):
             engine, given, facts.exports, facts.steering.table, facts.pod_policies, ingresses=facts.ingresses
         )
         backends = IstiodBackends(engine, given, facts, mixed.merged, self.waypoints)
-        port_plans = partial(IstiodPortPlans, merged=mixed.merged)
-        super().__init__(engine, given, facts, backends, self.preferences, port_plans=port_plans)
+        super().__init__(engine, given, facts, backends, self.preferences, port_plans=IstiodPortPlans)
         self.scales = engine.derive("scales of weights", self._drained, self._scale, joined=(self.decisions,))
         self._of_sidecars = engine.memo("shares of sidecars", self._shares_of_sidecars)
 

@@ -4,34 +4,20 @@ from collections.abc import Container, Sequence
 
 from msgspec.structs import replace
 
-from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.addon.routing.backends import IstiodBackends
+from peerd.derive.incremental.engine import Context
 from peerd.derive.local.port_order import PortOrder
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.global_names import GlobalName
 from peerd.model.dangers import Danger, Proxies, Verdict, unusable_ports
 from peerd.model.routing import OWN_CLUSTER, WHOLE
-from peerd.routing.backends import Backends
-from peerd.routing.facts import RoutingFacts
-from peerd.routing.own_pods import OwnPods
 from peerd.routing.port_plans import Offer, Offers, PortPlan, PortPlans, Ports
 
 
 class IstiodPortPlans(PortPlans):
-    """*merged* has the services that istiod merges with peers."""
+    """Finds the main port, and the dangers of the peers that lack a port."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        facts: RoutingFacts,
-        backends: Backends,
-        own: OwnPods,
-        *,
-        merged: Collection[str, ServiceInfo],
-    ) -> None:
-        self._merged = merged
-        super().__init__(engine, given, facts, backends, own)
+    _backends: IstiodBackends
 
     def _concerned(self, _ctx: Context, key: str, name: GlobalName) -> tuple[str, ...]:
         """Our Service may define only the global name, so the ordinary one does not show the difference."""
@@ -57,11 +43,15 @@ class IstiodPortPlans(PortPlans):
         ours = next((to for to in counted if to.link == OWN_CLUSTER), None)
         needed = frozenset(port for port in served if not order.get(port))
         dangers, has_waypoint = {}, self._backends.has_waypoint(ctx, name.key)
-        stays_here = ours is not None and ctx.get(self._merged, name.key) is None
+        stays_here = ours is not None and ctx.get(self._backends.merged, name.key) is None
         for to in () if stays_here else offers:
-            # By the ordinary name, Envoys choose by port. But a peer without the main port has no weight.
+            # By the ordinary name, Envoys choose by port. But steering gives no share to a peer without the
+            # main port, so that stays only for ports which the counted clusters lack.
             is_replaced = main not in to.served
-            proxies = Proxies.ZTUNNELS if ordinary and not (is_replaced and policy) else Proxies.ALL
+            is_rival = not to.served & needed or any(to.served & needed & each.served for each in counted)
+            proxies = (
+                Proxies.ALL if not ordinary or (is_replaced and policy and is_rival) else Proxies.ZTUNNELS
+            )
             ports = served - to.served if is_replaced else _failing_ports(to, served, ours, ordinary)
             if ports and to.link and (proxies is Proxies.ALL or not has_waypoint):
                 dangers[to.link] = _danger(to, ports, needed, ours, proxies)

@@ -1,6 +1,6 @@
 """The step of `assign_load` (rules.py) that turns each peer's share of the calls into a whole weight."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from peerd.addon.routing.assignment import NameFacts, PeerAssignment
 from peerd.addon.routing.pod_counts import (
@@ -26,10 +26,11 @@ def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> d
     plan = name.plan
     called = [peer for peer in peers if peer.pods and not peer.has_lower_priority]
     exact = {peer.link: peer.call_share.weight(name.scale * total_weight(peer.pods)) for peer in called}
-    wanted: Mapping[str, float] = exact
+    wanted: dict[str, float] = dict(exact)
     if plan is not None and plan.weighted:
         whole = plan.whole_weight(local) or MIRROR_WEIGHT.value
         wanted = {peer.link: whole * (peer.call_share.part or 0) for peer in called}
+        wanted |= {peer.link: exact[peer.link] for peer in called if peer.facts.lacks_main_port}
         in_entries = ALL_PEERS // (weight_divisor(ALL_PEERS) if name.may_spread else 1)
         exact = {peer.link: round(in_entries * (peer.call_share.part or 0)) for peer in called}
     elif local:

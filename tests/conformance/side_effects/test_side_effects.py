@@ -14,6 +14,7 @@ from peerd.routing import shares
 from tests.conformance.side_effects import edits, neighbours
 from tests.conformance.side_effects.clusters import Clusters
 from tests.conformance.side_effects.judge import Breach, Case, cases_of, faults_of, judge, shrunk
+from tests.conformance.side_effects.loads import loads_of
 from tests.conformance.side_effects.setups import Place, Setup
 from tests.conformance.side_effects.wishes import breaches_of_shares
 
@@ -42,6 +43,7 @@ def _with_metrics(pods: int, workers: int, **traits: Any) -> Place:
 _TWO_PORTS = ["80:http", "9090:metrics"]
 _WITH_WORKER = Place(["80:http"], ["a http version=v1", "a version=v2"])
 _OF_V2 = Place(["80:http"], ["a http version=v2"])
+_WORKERS, _SERVERS = Place(["80:http"], ["a grpc"]), Place(["80:http"], ["a http"])
 _ROUTE = ["lab's old route"]
 _BESIDE_A_ROUTE = Setup(
     "addon",
@@ -140,6 +142,21 @@ RARE = {  # Few random set-ups are like these.
         "east",
         seed=2,
     ),
+    "unused subsets in a cluster without Pods, whose waypoint enters a peer's": Case(
+        Setup(
+            "addon",
+            {"east": _place(0, waypoint=True), "west": _place(1, waypoint=True, extras=["rule: outliers"])},
+            scope=True,
+        ),
+        neighbours.unused_subsets,
+        "east",
+    ),
+    "a port that only our workers have, beside weights": Case(
+        Setup("addon", {"east": _WORKERS, "west": _SERVERS}, weights={"east": 1, "west": 0}),
+        edits.port_on_all_services,
+        "east",
+        seed=1,
+    ),
     "a standby beside a partial drain": Case(
         Setup(
             "addon",
@@ -214,6 +231,15 @@ def test_peerd_reports_where_a_peers_rules_overrule_a_law(name: str, exception: 
     assert tally[f"calls excused by {exception}"]
     reported = (key for setup in (case.setup, case.edited()) for key in Clusters(setup).east.diagnostics)
     assert any(key.startswith(code) for key in reported)
+
+
+def test_envoys_keep_the_only_peer_with_a_port_while_weights_divide_another_port() -> None:
+    places = {"east": _WORKERS, "west": _SERVERS, "north": _WORKERS}
+    setup = Setup("addon", places, weights={"east": 1, "west": 1, "north": 1})
+    loads = loads_of(Clusters(Case(setup, edits.port_on_all_services, "east", seed=1).edited()))
+    found = {str(call): +load.by_cluster() for call, load in loads.items()}
+    assert found["Envoy ordinary:80"] == {"west": 100}
+    assert found["Envoy ordinary:9000"] == {"east": 50, "north": 50}
 
 
 def test_the_judge_finds_a_wrong_rule_and_shrinks_its_example(monkeypatch: pytest.MonkeyPatch) -> None:
