@@ -7,14 +7,14 @@ from peerd.addon.local_weights.listed_pods import ListedPods
 from peerd.addon.local_weights.weighted_pods import WeightedPods
 from peerd.addon.mirrors.envoy_names import names_called_by_envoys
 from peerd.addon.mirrors.ip_families import check_gateway_families
-from peerd.addon.mirrors.local_mirror import LocalMirror
-from peerd.addon.mirrors.mirrors import MirrorContents, OwnMirror
+from peerd.addon.mirrors.mirrors import MirrorContents
+from peerd.addon.mirrors.networks import MirrorNetworks
 from peerd.addon.mirrors.services import MirrorTargets
 from peerd.addon.mirrors.sizes import MirrorSizes
 from peerd.addon.mirrors.spreading import Spreading
 from peerd.addon.mirrors.subset_endpoints import SubsetEndpoints
 from peerd.addon.reports.addon_limits import AddonLimits
-from peerd.addon.reports.lost_shares import LostShares
+from peerd.addon.reports.lost_shares import lost_shares
 from peerd.addon.reports.standby_load import StandbyLoad
 from peerd.addon.routing.load_assignments import LoadAssignments
 from peerd.addon.routing.local_gateway import LocalGateway
@@ -27,7 +27,7 @@ from peerd.addon.service_entries.peer_entries import PeerGatewayEndpoints
 from peerd.addon.service_entries.remote_sidecars import RemoteSidecars
 from peerd.addon.service_entries.routed_entries import RoutedEntries
 from peerd.addon.service_entries.service_entries import IstiodServiceEntries
-from peerd.addon.service_entries.synthetic_waypoints import SyntheticWaypoints, served_names
+from peerd.addon.service_entries.synthetic_waypoints import SyntheticWaypoints, names_served_by
 from peerd.addon.service_entries.workload_entries import RemoteWorkloadEntries
 from peerd.addon.subsets.assignments import SubsetAssignments
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -76,30 +76,30 @@ class Generation:
         self.subsets = subsets = SubsetAssignments(engine, given, tables, assignments, same_network_pods)
         spreading = Spreading(engine, given, called_by_envoys, assignments, subsets.table, facts=wanted.facts)
         groups = SubsetEndpoints(engine, subsets.table, spreading.table)
-        by_gateway = LocalMirror(engine, assignments, gateway.address)
+        self.networks = networks = MirrorNetworks(
+            engine, given, tables, assignments, spreading.networks, subsets=subsets.by_peer
+        )
+        self.envoy_pools = spreading.pools
         self.mirrors = mirrors = MirrorContents(
             engine,
             given,
-            tables,
             assignments,
-            spreading,
+            networks,
+            spreading.table,
             same_network_pods=same_network_pods,
-            missing_families=wanted.families.missing,
             subsets=subsets.by_peer,
             groups=groups.mirrored,
-            own=(
-                OwnMirror(by_gateway.network, by_gateway.objects),
-                OwnMirror(weighted.network, [weighted.objects]),
-            ),
+            own_gateway=gateway.address,
+            local_weights=weighted.objects,
         )
         peers = PeerGatewayEndpoints(
-            engine, given, assignments, mirrors.networks.switched_off, spreading.table, subsets=subsets.table
+            engine, given, assignments, networks.switched_off, spreading.table, subsets=subsets.table
         )
         reweighted = pods_of_global_names(engine, assignments, flat)
         called = engine.union("weighted workloads on our network", reweighted, flat)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
-        heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
+        heavy = names_served_by(engine, "names with heavy Pods", mirrors.weighted_pods)
         with_weights: tuple[Collection[str, Any], ...] = heavy, groups.heavy, weighted.hidden_entries
         needed = engine.union("ordinary names with weighted entries", *with_weights)
         local = OrdinaryNameEntries(engine, given, tables.placement, needed, tables.routing.ports.table)
@@ -119,12 +119,17 @@ class Generation:
         limits = AddonLimits(engine, given, tables, assignments)
         self.diagnostics: list[Collection[str, Diagnostic]] = [services.diagnostics]
         self.diagnostics += [synthetic.diagnostics, sidecars.diagnostics, local.diagnostics, lacking_ports]
-        self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
+        self.diagnostics += [
+            *limits.diagnostics,
+            sizes.diagnostics,
+            networks.diagnostics,
+            *mirrors.diagnostics,
+        ]
         self.diagnostics += [
             spreading.diagnostics,
             check_gateway_families(engine, given, assignments, called_by_envoys),
             MixingProblems(engine, tables, assignments, gateway.obstacles).diagnostics,
-            LostShares(engine, given, tables.steering.table, assignments).diagnostics,
+            lost_shares(engine, given, tables.steering.table, assignments),
             StandbyLoad(engine, given, tables, assignments).diagnostics,
         ]
         if given.settings.global_names:

@@ -6,13 +6,13 @@ from peerd.addon.reports.backend_steering import BackendSteering
 from peerd.addon.reports.backends import Backends, SubsetStatus
 from peerd.addon.reports.ingress_limits import IngressLimits
 from peerd.addon.reports.istiod_gaps import IstiodGaps
-from peerd.addon.reports.istiod_limits import MisreadPolicies, SidecarCallers, check_flags
+from peerd.addon.reports.istiod_limits import EnvoyLimits, check_flags
 from peerd.addon.reports.refused_requests import RefusedRequests
 from peerd.addon.reports.served_names import IstiodServedNames
 from peerd.addon.reports.subsets import SubsetStatuses
 from peerd.addon.routing.hop_routes import IstiodHopRoutes
 from peerd.addon.routing.tables import IstiodTables
-from peerd.addon.service_entries.istiod_weights import SteeringLimits
+from peerd.addon.service_entries.istiod_weights import steering_limits
 from peerd.addon.service_entries.lost_fields import UnsupportedServiceFields
 from peerd.addon.service_entries.service_entries import IstiodServiceEntries
 from peerd.addon.subsets.assignments import SubsetAssignments
@@ -60,10 +60,10 @@ class AddonWorld(World):
     def _commit_mirrors(self, tables: IstiodTables, generation: Generation) -> None:
         """Commit the mirrors, and what our gateway needs for the calls that they lead to it."""
         engine, given, mirrors, gateway = self.engine, self.given, generation.mirrors, generation.gateway
-        self._commit_as("mirrors", mirrors.networks.mirrors)
+        self._commit_as("mirrors", generation.networks.mirrors)
         self._commit_as("mirrored", *mirrors.tables)
         self._commit_as("mirror_uses", mirrors.uses)
-        self._commit_as("envoy_pools", mirrors.envoy_pools)
+        self._commit_as("envoy_pools", generation.envoy_pools)
         self._commit_as("compared_waypoints", self.global_services.rollouts.compared)
         self._commit_as("gateway_clusters", tables.past.clusters)
         self._commit_as("gateway_egress", gateway.egress.table)
@@ -91,12 +91,8 @@ class AddonWorld(World):
     def _report_shares(
         self, tables: IstiodTables, generation: Generation, obstacles: Obstacles, differences: Differences
     ) -> None:
-        engine, given, assignments, subsets = (
-            self.engine,
-            self.given,
-            generation.assignments,
-            generation.subsets,
-        )
+        engine, given = self.engine, self.given
+        assignments, subsets = generation.assignments, generation.subsets
         shares = EnvoyShares(engine, given, tables, assignments, subsets.table)
         shown = shares.assignments
         call_shares = engine.derive(
@@ -116,20 +112,17 @@ class AddonWorld(World):
 
     def _report_limits(self, tables: IstiodTables, generation: Generation, weights: Weights) -> None:
         engine, given, names = self.engine, self.given, self.global_services
-        callers = SidecarCallers(engine, given, workloads=given.workloads)
-        placeholders = self._trust.in_placeholders
         self._report(
             *IstiodGaps(engine, given).diagnostics,
             *IngressLimits(engine, given, tables.ingresses, tables.routing).diagnostics,
             *tables.routing.waypoints.diagnostics,
             tables.past.diagnostics,
-            callers.diagnostics,
             engine.derive_many("istiod's flags", self.inputs.istiod, lambda _c, _k, to: check_flags(to)),
-            SteeringLimits(engine, given, tables, weights).diagnostics,
+            steering_limits(engine, names, tables.steering.table, weights),
             BackendSteering(engine, given, tables.steering.table).diagnostics,
             RefusedRequests(engine, names, tables.ingresses, generation.assignments).diagnostics,
-            UnsupportedServiceFields(engine, given, workloads=given.workloads).diagnostics,
-            MisreadPolicies(engine, given, of_peers=placeholders, sidecars=callers.by_namespace).diagnostics,
+            UnsupportedServiceFields(engine, given).diagnostics,
+            *EnvoyLimits(engine, given, of_peers=self._trust.in_placeholders).diagnostics,
         )
 
     def _encoding(self, key: str) -> Encoding:

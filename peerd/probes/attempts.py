@@ -1,6 +1,6 @@
 """One check of workloads: does any Pod of the given services answer with the right identity?"""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -15,6 +15,7 @@ from peerd.peering.targets import Resolve
 from peerd.probes.base import Probe, ProbeError, identity_problem
 from peerd.probes.handshakes import find_failure
 from peerd.probes.rate_limits import check
+from peerd.probes.results import LinkResults
 from peerd.probes.services import Group, Target
 
 SECONDS = 4.5
@@ -31,7 +32,7 @@ class Dialling:
     probe: Probe
     clock: Clock
     resolve_announced: Resolve  # refuses addresses of our own cluster
-    gateways: Callable[[ObjectKey], Sequence[tuple[str, int, str]]]  # those of a link that get calls
+    results: Callable[[ObjectKey], LinkResults]
     budget: TokenBucket  # for retries, and for new connections to gateways
     free: int  # so many attempts of each check take nothing from the budget
 
@@ -103,7 +104,7 @@ class WorkloadCheck:
         )
 
     async def _ask_through_gateway(self, target: Target, service: ProbedService, position: int) -> str:
-        gateways = self._dialling.gateways(self._group.link)
+        gateways = self._dialling.results(self._group.link).gateway_addresses()
         if not gateways:
             return "no address of the gateway answers"
         # Ports take turns too, because a named target port may have no Pod.

@@ -1,8 +1,6 @@
 """The health of one IP address of a gateway, from its checks, their speed and its loss."""
 
-from enum import Enum, Flag, auto
 from math import inf
-from typing import NamedTuple
 
 from peerd.model.routing import Health
 from peerd.probes.checks import FORGIVEN_SECONDS, NO_ANSWER, STALLED, Checks
@@ -12,43 +10,6 @@ _EXCUSED_SECONDS = 30.0  # a lossy path fails if no handshake has succeeded for 
 _SLOW_CHECK = 0.5  # seconds, beside the three round trips that a check needs
 _SLOW_IN_A_ROW = 2  # a single slow check has probably lost a packet
 _CALM_SECONDS = 20.0  # a gateway that is short of CPU time still answers some checks in time
-
-
-class _State(Enum):
-    """What the earlier checks of an address say."""
-
-    NEW = auto()  # none has ended
-    STEADY = auto()  # it is good, or known to be lossy
-    RETURNING = auto()  # it answers again, but not for long enough
-    FAILING = auto()  # with an error, or because open connections may still hang
-    SILENT = auto()  # the last one timed out
-
-
-class _Do(Flag):
-    """What a check causes before it is counted, in this order."""
-
-    NOTHING = 0
-    CONFIRM = auto()  # ignore it while lost packets may explain the silence; then measure a path that was cut
-    MEASURE = auto()  # find out at once whether the path is cut, lossy or only slow
-    SUSPECT = auto()  # if the path loses packets, that is enough to call it lossy
-    # If it loses packets and has answered lately, count an answer. That also holds for an error, because a
-    # gateway or our hop hangs up on a handshake that lost packets have delayed.
-    EXCUSE = auto()
-
-
-class _Row(NamedTuple):
-    answer: _Do
-    error: _Do
-    timeout: _Do
-
-
-_TABLE = {
-    _State.NEW: _Row(_Do.NOTHING, _Do.SUSPECT, _Do.MEASURE | _Do.SUSPECT),
-    _State.STEADY: _Row(_Do.NOTHING, _Do.SUSPECT | _Do.EXCUSE, _Do.MEASURE | _Do.SUSPECT | _Do.EXCUSE),
-    _State.RETURNING: _Row(_Do.SUSPECT, _Do.SUSPECT | _Do.EXCUSE, _Do.MEASURE | _Do.SUSPECT | _Do.EXCUSE),
-    _State.FAILING: _Row(_Do.SUSPECT, _Do.SUSPECT, _Do.SUSPECT),
-    _State.SILENT: _Row(_Do.CONFIRM | _Do.SUSPECT, _Do.SUSPECT, _Do.SUSPECT),
-}
 
 
 class GatewayChecks(Checks):
@@ -76,7 +37,7 @@ class GatewayChecks(Checks):
 
     def may_be_lossy(self, now: float) -> bool:
         """Return whether it has just timed out, and may yet turn out only to lose packets."""
-        has_answered = self.answered_at is not None and now - self.answered_at < _EXCUSED_SECONDS
+        has_answered = self._has_answered(_EXCUSED_SECONDS, now)
         return self.failure == NO_ANSWER and has_answered and (self.loss.is_undecided or self.loss.is_losing)
 
     def is_slow(self, now: float, *, checks: int = _SLOW_IN_A_ROW) -> bool:
@@ -100,10 +61,8 @@ class GatewayChecks(Checks):
         """Record a check. On a path that loses packets, neither a lucky nor an unlucky one moves calls."""
         if self._slow_checks:
             self.slow_at = now
-        answered, row = self.answers, _TABLE[self._state]
-        self._apply(
-            row.timeout if failure == NO_ANSWER else row.error if failure else row.answer, failure, now
-        )
+        answered = self.answers
+        self._count(failure, now)
         if self.follows_until is not None and (now >= self.follows_until or self.answers is not answered):
             self.follows_until = None
         if self.is_slow(now, checks=_SLOW_IN_A_ROW if self.answers else 1):
@@ -111,25 +70,19 @@ class GatewayChecks(Checks):
         elif failure:  # it refuses at once, or the network is at fault
             self._calm_at = -inf
 
-    @property
-    def _state(self) -> _State:
-        if self.health is None:
-            return _State.NEW
-        if self.health is Health.FAILING:
-            return _State.SILENT if self.failure == NO_ANSWER else _State.FAILING
-        return _State.RETURNING if self.health.is_returning else _State.STEADY
-
-    def _apply(self, steps: _Do, failure: str, now: float) -> None:
+    def _count(self, failure: str, now: float) -> None:
         loss, last_answer = self.loss, self.answered_at
-        if _Do.CONFIRM in steps:
+        if not failure and self.failure == NO_ANSWER:
             if loss.is_undecided:
-                return
+                return  # lost packets may explain the silence, so the answer may be luck
             loss.note_return(now)
-        if _Do.MEASURE in steps:
+        if failure == NO_ANSWER and self.health is not Health.FAILING:
             loss.note_timeout()
-        if _Do.SUSPECT in steps and loss.is_losing:
-            loss.mark_lossy(now)
-        is_excused = _Do.EXCUSE in steps and loss.is_losing and self._has_answered(_EXCUSED_SECONDS, now)
+        if loss.is_losing and (failure or self.health not in {None, Health.GOOD, Health.LOSSY}):
+            loss.mark_lossy(now)  # together with a failure, or just after one, a little loss is enough
+        # An error is excused too, because a gateway or our hop hangs up on a handshake that lost packets have
+        # delayed.
+        is_excused = failure and self.answers and loss.is_losing and self._has_answered(_EXCUSED_SECONDS, now)
         is_lossy = loss.is_lossy(now)  # its checks fail by chance, and that is no silence
         self.note("" if is_excused else failure, now, is_pooled=not is_lossy, is_lossy=is_lossy)
         if is_excused:

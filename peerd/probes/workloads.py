@@ -83,14 +83,7 @@ class WorkloadProber:
     def start(self, probe: Probe, resolve_announced: Resolve) -> None:
         def dialling(free: int) -> Dialling:
             budget = TokenBucket(PROBE_CONNECTIONS.value, _BURST, self._clock.monotonic())
-            return Dialling(
-                probe,
-                self._clock,
-                resolve_announced,
-                lambda key: self._results(key).gateway_addresses(),
-                budget,
-                free,
-            )
+            return Dialling(probe, self._clock, resolve_announced, self._results, budget, free)
 
         self._for_groups, self._for_services = dialling(free=2), dialling(free=0)
         self._tasks.start(self, self._serve_queues)
@@ -323,7 +316,7 @@ class WorkloadProber:
         return namespace if queue is self._urgent else _ROUTINE
 
     def _attempt_seconds(self, link: LinkResults) -> float:
-        """Return the seconds between two attempts at a gateway. For an older peer, count our own links."""
+        """Return the seconds between two attempts at a gateway. If a peer does not say, count our links."""
         return (link.known.callers or len(self._links) or 1) / GATEWAY_PROBES.value
 
     async def _check_service(self, group: Group, target: Target, payer: str) -> None:

@@ -13,11 +13,12 @@ endpoint with the address, so where it serves the ztunnels, the peer's endpoint 
 from collections.abc import Iterable
 from enum import IntEnum, auto
 from heapq import nsmallest
+from typing import Any
 
 from msgspec.structs import replace
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.model.address import NetworkAddress, NetworkMode, Workload, WorkloadStatus
 from peerd.model.federation import NetworkGateway
 from peerd.model.kube.meta import oldest_first
@@ -58,9 +59,6 @@ class ClaimedEndpoint(Record, frozen=True):
     claimant: Claimant
 
 
-_Claim = tuple[NetworkAddress, Claimant]
-
-
 class AddressOwners:
     """Decides whether an address belongs to this cluster or to a peer, and to which peer."""
 
@@ -76,17 +74,14 @@ class AddressOwners:
         self._gateways = engine.index("configured gateways by address", given.gateways.table, _configured)
         # Equal claims are only counted, so a change has constant cost even if thousands of endpoints share an
         # address.
-        sums = engine.aggregate("sums of claimed addresses", (candidates, given.gateways.table), _claims)
-        claims = engine.index(
-            "claims by address",
-            engine.derive("claimed addresses", sums, _claimant),
-            lambda key, _claim: (key[0],),
-        )
+        sources: tuple[Collection[Any, Any], ...] = candidates, given.gateways.table
+        claims = engine.distinct("claimed addresses", sources, _claims)
+        by_address = engine.index("claims by address", claims, lambda claim, _claim: claim[:1])
         self._claimants = engine.derive(
-            "claimants of addresses", claims, lambda _c, _k, claimants: tuple(nsmallest(2, claimants))
+            "claimants of addresses", by_address, lambda _c, _k, to: tuple(by for _, by in nsmallest(2, to))
         )
 
-    def endpoint(self, ctx: Context, candidate: ClaimedEndpoint) -> Workload | None:
+    def endpoint(self, ctx: Context, _key: object, candidate: ClaimedEndpoint) -> Workload | None:
         """Return a peer's endpoint as clients get it, or None if its address belongs to someone else.
 
         If the address may be shared, the endpoint gets the mode HOST_NETWORK: ztunnel then never finds it by
@@ -159,20 +154,15 @@ def _configured(_key: tuple[str, str, int], gateway: NetworkGateway) -> tuple[by
     return (destination.address,)
 
 
-def _claims(_key: object, source: ClaimedEndpoint | NetworkGateway) -> Iterable[tuple[_Claim, int]]:
-    """Yield each address that a peer's endpoint or gateway claims, with the claiming link and the count 1."""
+def _claims(source: ClaimedEndpoint | NetworkGateway) -> Iterable[tuple[NetworkAddress, Claimant]]:
+    """Yield each address that a peer's endpoint or gateway claims, with the claiming link."""
     if isinstance(source, ClaimedEndpoint):
         for address in dict.fromkeys(source.workload.addresses):
-            yield (NetworkAddress(source.workload.network, address), source.claimant), 1
+            yield NetworkAddress(source.workload.network, address), source.claimant
     elif source.address_from_peer and isinstance(source.address.destination, NetworkAddress):
-        yield (source.address.destination, claimant_of(source)), 1
+        yield source.address.destination, claimant_of(source)
 
 
 def claimant_of(gateway: NetworkGateway) -> Claimant:
     """Return the claim of the link that announces a gateway, as for an address that is in use."""
     return Claimant(AddressProof.IN_USE, oldest_first(gateway.created), str(gateway.gateway), gateway.cluster)
-
-
-def _claimant(_ctx: Context, key: _Claim, total: Total) -> Claimant | None:
-    """Return the link of a claim while at least one endpoint or gateway makes it; otherwise None."""
-    return key[1] if total.records else None

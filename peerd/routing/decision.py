@@ -76,9 +76,8 @@ class Routing(OwnPods, ABC):
         self._names = names = given.global_services
         self._steering = steering = facts.steering.table
         self.backends, self.has_waypoint = backends, backends.has_waypoint
-        self.ports = port_plans(
-            engine, given, facts, backends, self
-        )  # our Pods count if they have the main port
+        # This comes first, because our Pods count only if they have the main port.
+        self.ports = port_plans(engine, given, facts, backends, self)
         super().__init__(engine, given, facts.exports)
         unusual = engine.filter("unusual backends", (self.backends.table,), _is_unusual)
         self._drained = engine.distinct("partly drained names", (unusual,), _partly_drained)
@@ -171,12 +170,8 @@ class Routing(OwnPods, ABC):
         guarded = (to for to in imports if to.replaces_waypoint and not to.is_closed(key))
         other = decide([locate(self.backends.of(ctx, to, failover), to) for to in guarded], steering, None)
         if other.plan is not None:
-            usual = replace(
-                other,
-                call_shares=usual.call_shares
-                | {link: to.call_share for link, to in other.plan.call_shares.items()},
-            )
-            usual = replace(usual, backends=peers)
+            steered = {link: to.call_share for link, to in other.plan.call_shares.items()}
+            usual = replace(other, backends=peers, call_shares=usual.call_shares | steered)
         return {key: usual, failover: other}
 
     def _divide(self, backends: list[Backend], steering: Steering, ports: PortPlan | None) -> Division:

@@ -87,7 +87,7 @@ class FlatEndpoints:
                 "old gateways of workloads", given.gateways.chosen.replaced, self._old_gateways
             ),
         )
-        self.owned = engine.derive("endpoints that own their address", candidates, self._workload)
+        self.owned = engine.derive("endpoints that own their address", candidates, self._owners.endpoint)
         self.wire = engine.derive_many("flat workloads", self.owned, lambda _c, _k, each: {each.uid: each})
         self.diagnostics = (
             engine.derive_many("address conflicts", candidates, self._check_addresses),
@@ -197,10 +197,6 @@ class FlatEndpoints:
         keys = whole.per_pod or {}
         found = (ctx.get(self._services, keys[name]) for name in ("", pod) if name in keys)
         return [service for service in found if service is not None]
-
-    def _workload(self, ctx: Context, _key: tuple[str, str], own: ClaimedEndpoint) -> Workload | None:
-        """Return a peer's endpoint as clients get it, or None if its address belongs to someone else."""
-        return self._owners.endpoint(ctx, own)
 
     def _gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway

@@ -92,12 +92,10 @@ class PortPlans(ABC):
     ) -> None:
         self._names = names = given.global_services
         self._hostnames, self._cluster = given.hostnames.table, given.settings.cluster_id
-        self._exports, self._steering, self._own, self._backends = (
-            facts.exports,
-            facts.steering.table,
-            own,
-            backends,
-        )
+        self._exports = facts.exports
+        self._steering = facts.steering.table
+        self._own = own
+        self._backends = backends
         differing = engine.filter(
             "names whose ports differ", (names.names,), lambda name: len(name.common_ports) < len(name.ports)
         )
@@ -127,10 +125,8 @@ class PortPlans(ABC):
         if name is None or not name.peers:
             return None
         service, ordinary = f"{name.namespace}/{name.name}", ctx.get(self._hostnames, key)
-        local, own = (
-            self._own.serving(ctx, service, key),
-            self._names.accepted.main_ports.own_order(ctx, service),
-        )
+        local = self._own.serving(ctx, service, key)
+        own = self._names.accepted.main_ports.own_order(ctx, service)
         offers = self._offers(ctx, name, local, ordinary)
         best = min((to.backend.priority for to in offers if to.served), default=None)
         working = [

@@ -107,13 +107,13 @@ def shares(backends: Sequence[Backend], steering: Steering = NO_STEERING) -> Sha
     for to in usable:
         call_share, is_called = call_shares[to.link], to.link in called
         reason = Reason.NO_WEIGHT if groups[0].weights else Reason.STANDBY
-        if is_called:
+        if call_share.reason is not Reason.SERVING:
+            reason = call_share.reason  # a fault or drain says more
+        elif is_called:
             reason = Reason.FEW_READY if to.link in short else Reason.SERVING
         call_shares[to.link] = replace(
             call_share,
-            reason=reason
-            if call_share.reason is Reason.SERVING
-            else call_share.reason,  # a fault or drain says more
+            reason=reason,
             share=call_share.share if is_called or to.link in staying else 0,
             part=None if is_called and not weighted and len(called) > 1 else parts[to.link],
             dangers=call_share.dangers if is_called else (),
@@ -235,11 +235,8 @@ def _divide(groups: Iterable[_Group], steering: Steering) -> tuple[dict[str, flo
             else:
                 able.append((to, size))
         left = 1 - sum(parts.values())
-        if (
-            len(able) == 1
-            and (kept := _kept(able[0][0])) < 1
-            and (steering.weights or steering.failover or short)
-        ):
+        is_steered = steering.weights or steering.failover or short
+        if len(able) == 1 and (kept := _kept(able[0][0])) < 1 and is_steered:
             parts[able[0][0].link] = left * kept
         elif able:
             return parts | {link: left * part for link, part in _by_weight(able).items()}, short

@@ -3,7 +3,7 @@
 docs/apps/steering.md describes the annotations: `weights`, `failover`, `min-ready` and `allow-steering`.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 from typing import Any
 
@@ -16,10 +16,8 @@ from peerd.derive.names.sharing_advice import how_to_share
 from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import PeerView
 from peerd.model.key import BareMetadata, Key, Metadata
 from peerd.model.keys import ALLOW_STEERING, FAILOVER, MIN_READY, WEIGHTS, relevant
-from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.record import Record
@@ -38,6 +36,11 @@ class SteeringPolicy(Record, frozen=True):
     binds_us: bool = True  # they may take calls from our ready Pods
     source: str = ""  # the keys and their objects, as the status names them
 
+    @property
+    def moves_our_calls(self) -> bool:
+        """Whether some calls may leave our ready Pods. An order of fail-over moves none."""
+        return self.binds_us and bool(self.steering.weights or self.steering.min_ready)
+
 
 class _SteeredObject(BareMetadata, frozen=True):
     """The kind and the annotations of a Service, ServiceEntry or Namespace that steers calls."""
@@ -51,30 +54,15 @@ class SteeringPolicies:
     def __init__(self, engine: Engine, given: GivenNames) -> None:
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
-        # Few objects have the annotations. The filters keep the changes of all others away from the names.
-        of_services = engine.derive(
-            "steering of services",
-            engine.filter(
-                "services that steer", (given.inputs.services,), lambda each: _steers(each.metadata)
-            ),
-            lambda _ctx, _key, service: _annotated("Service", service.metadata),
-        )
-        of_entries = engine.derive(
-            "steering of entries",
-            engine.filter(
-                "entries that steer", (given.entries.admitted,), lambda each: _steers(each.metadata)
-            ),
-            lambda _ctx, _key, entry: _annotated("ServiceEntry", entry.metadata),
-        )
+        of_services = _annotated(engine, "Service", given.inputs.services, attrgetter("metadata"))
+        of_entries = _annotated(engine, "ServiceEntry", given.entries.admitted, attrgetter("metadata"))
         self._of_objects = engine.union("steering of objects", of_services, of_entries)
-        self._of_namespaces = engine.derive(
-            "steering of namespaces",
-            engine.filter("namespaces that steer", (given.inputs.namespaces,), _steers),
-            lambda _ctx, _key, facts: _annotated("Namespace", facts),
-        )
-        self._linked = (
-            engine.aggregate("clusters that links name", (given.gateways.remote,), _cluster_of_link),
-            engine.aggregate("clusters that peers name", (given.inputs.views,), _cluster_of_peer),
+        self._of_namespaces = _annotated(engine, "Namespace", given.inputs.namespaces, lambda facts: facts)
+        links, views = (given.gateways.remote,), (given.inputs.views,)
+        self._linked = engine.union(
+            "linked clusters",
+            engine.distinct("ids in links", links, lambda to: [to.metadata.labels.get(keys.CLUSTER, "")]),
+            engine.distinct("ids that peers report", views, lambda to: [to.info.cluster] if to.info else []),
         )
         self._definitions = given.global_services.definitions
         self.table = engine.derive(
@@ -105,15 +93,11 @@ class SteeringPolicies:
         by_peers = engine.filter(
             "names that peers steer", (self._global_services.names,), attrgetter("peers_steer")
         )
-        return engine.union(
-            "annotated names",
-            engine.derive_many(
-                "names that we annotate",
-                names,
-                lambda _ctx, _key, groups: {each[0].key: True for each in groups},
-            ),
-            engine.derive("names that peers annotate", by_peers, lambda _ctx, _key, _name: True),
+        ours = engine.derive_many(
+            "names that we annotate", names, lambda _c, _k, groups: {each[0].key: True for each in groups}
         )
+        theirs = engine.derive("names that peers annotate", by_peers, lambda _ctx, _key, _name: True)
+        return engine.union("annotated names", ours, theirs)
 
     def _policy(self, ctx: Context, key: str, _annotated: object) -> SteeringPolicy | None:
         """Return the steering annotations that count for a hostname, or None.
@@ -157,7 +141,7 @@ class SteeringPolicies:
 
     def _is_known(self, ctx: Context, cluster: str) -> bool:
         """Return whether a cluster id is that of this cluster, or of a linked one."""
-        return cluster == self._cluster or any(ctx.get(table, cluster) is not None for table in self._linked)
+        return cluster == self._cluster or ctx.get(self._linked, cluster) is not None
 
     def _check(self, ctx: Context, key: str, annotated: _SteeredObject) -> dict[str, Diagnostic]:
         """Return the mistakes in the steering annotations of one local object."""
@@ -208,24 +192,18 @@ class SteeringPolicies:
             yield SteeringProblem.WeightWithoutService(where, WEIGHTS.field, ", ".join(map(repr, absent)))
 
 
-def _steers(meta: Metadata) -> bool:
-    """Return whether an object has one of the steering annotations."""
-    return not _NAMES.isdisjoint(meta.annotations)
-
-
-def _annotated(kind: str, meta: Metadata) -> _SteeredObject:
-    """Return only the kind and peerd's annotations of an object, so that its other changes cause no work."""
-    return _SteeredObject(annotations=relevant(meta.annotations), kind=kind)
-
-
-def _cluster_of_link(_key: str, link: Gateway) -> Iterable[tuple[str, int]]:
-    """Return the cluster id in the label of a link's Gateway, with the count 1."""
-    return ((link.metadata.labels.get(keys.CLUSTER, ""), 1),)
-
-
-def _cluster_of_peer(_key: str, view: PeerView) -> Iterable[tuple[str, int]]:
-    """Return the cluster id that a connected peer reports, with the count 1."""
-    return () if view.info is None else ((view.info.cluster, 1),)
+def _annotated(
+    engine: Engine, kind: str, objects: Collection[str, Any], metadata: Callable[[Any], Metadata]
+) -> Collection[str, _SteeredObject]:
+    """Keep only the few objects that steer, and only their annotations, so other changes cause no work."""
+    steering = engine.filter(
+        f"{kind} objects that steer", (objects,), lambda to: not _NAMES.isdisjoint(metadata(to).annotations)
+    )
+    return engine.derive(
+        f"steering of {kind} objects",
+        steering,
+        lambda _c, _k, to: _SteeredObject(annotations=relevant(metadata(to).annotations), kind=kind),
+    )
 
 
 def _keys_of(steering: Steering) -> list[Key[Any]]:

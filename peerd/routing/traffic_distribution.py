@@ -58,9 +58,7 @@ class Preferences:
         """Return a function that adds to a peer's backend how far it is by a hostname's distribution."""
         scopes = scopes_of(self._names.distribution(ctx, name))
         preference = Preference(scopes=scopes, zones=ctx.find(self.zones, ONLY))
-        return locator_of(
-            scopes, preference, nearest_only=False
-        )  # each ztunnel compares the localities itself
+        return locator_of(scopes, preference, nearest_only=False)  # each ztunnel compares localities itself
 
 
 def locator_of(scopes: tuple[Scope, ...], preference: Preference, *, nearest_only: bool) -> Locator:
@@ -147,6 +145,11 @@ def localities_of(to: Import) -> set[Locality]:
     """Return the localities in which a peer has ready Pods of a service."""
     ready = (pods for pods in (*to.service.capacity, *to.service.sidecars) if pods.healthy)
     return {fill_locality(pods.locality, to.origin.locality) for pods in ready}
+
+
+def pods_by_locality(to: Import) -> list[tuple[Locality, int]]:
+    """Return each locality of a peer's service, with its number of ready Pods in ambient mode."""
+    return [(fill_locality(pods.locality, to.origin.locality), pods.healthy) for pods in to.service.capacity]
 
 
 def _zone_of(_node: str, locality: Locality) -> list[tuple[tuple[str, str], int]]:

@@ -146,10 +146,8 @@ class Urgencies:
         """Return those of the *imports* that can get calls by the name *key*, if their health allows."""
         peers, backends = {}, self._routing.backends
         for to in imports:
-            link, pods = (
-                to.origin.peer,
-                count_healthy(to.service.capacity) or count_healthy(to.service.sidecars),
-            )
+            link = to.origin.peer
+            pods = count_healthy(to.service.capacity) or count_healthy(to.service.sidecars)
             if pods and to.health is not Health.NO_ADDRESS and not to.refusal and not to.is_closed(key):
                 backend = by_health(to, pods, is_blocked=backends.is_blocked(self._ctx, to))
                 peers[link] = _Peer(to, backend, self._names.accepted.may_follow(link))

@@ -62,7 +62,7 @@ class Weights:
         services: Collection[str, Service],
         workloads: Sequence[Collection[str, Workload]],
     ) -> None:
-        self._cluster, self.usual = cluster, services
+        self.cluster, self.usual = cluster, services
         self.plans = engine.derive(
             "weighted plans", decided, lambda _c, _k, to: to.plan if to.is_weighted else None
         )
@@ -86,7 +86,7 @@ class Weights:
 
         A peer's Workload stays whole in each, because its WorkloadEntry needs all its hostnames.
         """
-        if workload.cluster_id == self._cluster:
+        if workload.cluster_id == self.cluster:
             return by_service(workload)
         return {entry.service: workload for entry in workload.services}
 
@@ -131,7 +131,7 @@ class Weights:
         """
         return msgspec.structs.replace(
             workload,
-            uid=copy_uid(self._cluster, key, workload.uid),
+            uid=copy_uid(self.cluster, key, workload.uid),
             name=f"{workload.name}~weighted",
             node="",
             network_mode=NetworkMode.HOST_NETWORK,

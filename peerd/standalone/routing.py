@@ -64,12 +64,7 @@ class _Routing(Routing):
     def _check(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
         info, steering = self.local_service(ctx, policy.service, key), policy.steering
         problems = super()._check(ctx, key, policy)
-        if (
-            info
-            and policy.binds_us
-            and info.service.has_waypoint
-            and (steering.weights or steering.min_ready)
-        ):
+        if info and info.service.has_waypoint and policy.moves_our_calls:
             where = f"{info.source}/{policy.service}"
             return problems or keyed([SteeringProblem.SteeringBehindWaypoint(where, steering.field)])
         return problems

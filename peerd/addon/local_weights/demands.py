@@ -8,7 +8,14 @@ from heapq import nsmallest
 
 from msgspec.structs import replace
 
-from peerd.addon.local_weights.entries import Demand, LocalPod, Selector, entry_key, entry_labels
+from peerd.addon.local_weights.entries import (
+    Demand,
+    LocalPod,
+    Selector,
+    entry_key,
+    selecting,
+    subset_keys,
+)
 from peerd.addon.local_weights.pod_weight import WeightedPeer, may_need_weight, pod_weight
 from peerd.addon.routing.assignment import NameFacts
 from peerd.addon.routing.tables import IstiodTables
@@ -19,8 +26,8 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.objects.service_entries import EntrySelector
 from peerd.derive.problems import some_of
-from peerd.derive.workloads.endpoints import by_service, ports_in
-from peerd.model.address import Mode, WorkloadStatus
+from peerd.derive.workloads.endpoints import by_service, ports_in, ready_services_of
+from peerd.model.address import Mode
 from peerd.model.federation import count_healthy
 from peerd.routing.steering_policies import SteeringPolicy
 
@@ -57,11 +64,7 @@ class Demands:
             "services with weights", weighted, self._service, joined=(self._merged,)
         )
         self._endpoints = engine.index_parts(
-            "local endpoints of services with weights",
-            given.workloads,
-            lambda _uid, to: [entry.service for entry in to.services if to.status is WorkloadStatus.HEALTHY],
-            by_service,
-            wanted=services,
+            "Pods with weights", given.workloads, ready_services_of, by_service, wanted=services
         )
         joined = facts, self._merged, called_by_envoys, service_entries
         self.table = engine.derive("demands for local weights", weighted, self._demand, joined=joined)
@@ -107,15 +110,13 @@ class Demands:
             weight=weight,
             selectors=(Selector.SERVICE_ENTRY,) if for_envoys else (),
             entry_ports=self._entry_ports(ctx, name, info),
-            subset_keys=_keys_of(subsets),
+            subset_keys=subset_keys(subsets),
             by_synthetic=name.is_mixed and not name.has_waypoint and not has_direct,
         )
         if name.is_ordinary and not name.has_waypoint:
             demand = replace(demand, selectors=(self._selector_for_ztunnels(ctx, demand), *demand.selectors))
-        of_named = _keys_of([to for to in subsets if to.is_named])
-        if of_named != demand.subset_keys and self._selecting(
-            ctx, demand, Selector.SERVICE_ENTRY
-        ) - self._harmless(ctx, name, demand):
+        of_named = subset_keys([to for to in subsets if to.is_named])
+        if of_named != demand.subset_keys and self._harmed(ctx, name, demand, Selector.SERVICE_ENTRY):
             # The labels of a subset come before its first route only if they do no harm.
             demand = replace(demand, subset_keys=of_named)
         demand = replace(demand, is_counted_twice=_can_count_twice(name, demand))
@@ -164,24 +165,23 @@ class Demands:
             yield "its port has no name, which waypoints and gateways need for weights"
         elif not demand.is_ordinary and _has_two_targets(demand):
             yield "its Pods here give one target port different numbers"
-        harmless = (
-            {demand.service.where} if selector is Selector.SERVICE else self._harmless(ctx, name, demand)
-        )
-        if others := self._selecting(ctx, demand, selector) - harmless:
+        if others := self._harmed(ctx, name, demand, selector):
             yield f"{min(others)} selects the labels that its subsets or metrics need"
 
-    def _harmless(self, ctx: Context, name: NameFacts, demand: Demand) -> set[str]:
-        """Return our own Service if it may select the entries for Envoys, which drop that duplicate.
+    def _harmed(self, ctx: Context, name: NameFacts, demand: Demand, selector: Selector) -> set[str]:
+        """Return the Services and ServiceEntries that would select the entries, and must not.
 
-        Behind a waypoint, it gives them to no ztunnel.
+        Our own may select those for Envoys, which drop that duplicate. Behind a waypoint, it gives them to no
+        ztunnel.
         """
         is_unseen = name.has_waypoint and not self._has_global_names(ctx, demand)
-        return {demand.service.where} if is_unseen or demand.is_counted_twice else set()
+        is_harmless = selector is Selector.SERVICE or is_unseen or demand.is_counted_twice
+        return selecting(ctx, self._given, demand, selector) - {demand.service.where if is_harmless else ""}
 
     def _selector_for_ztunnels(self, ctx: Context, demand: Demand) -> Selector:
         """Prefer our own Service, because ztunnels' metrics name the cluster of the selecting Service."""
-        info, selecting = demand.service, self._selecting(ctx, demand, Selector.SERVICE)
-        is_alone = selecting == {info.where} and not self._has_global_names(ctx, demand)
+        info, found = demand.service, selecting(ctx, self._given, demand, Selector.SERVICE)
+        is_alone = found == {info.where} and not self._has_global_names(ctx, demand)
         # For a numeric target port, istiod looks up the name of the Service's port in the entry.
         named = {target for _, target in info.port_names if target}
         has_clash = any(port in named for port, target in info.port_names if not target)
@@ -191,16 +191,6 @@ class Demands:
         """Return whether generated ServiceEntries may have the same selector as the Service."""
         scoped = ctx.get(self._given.global_services.scoped, str(demand.service.object))
         return scoped is None or scoped.has_global_names
-
-    def _selecting(self, ctx: Context, demand: Demand, selector: Selector) -> set[str]:
-        """Return the users' Services and ServiceEntries that would select the entries for *selector*."""
-        index, namespace = self._given.hostnames.selecting, demand.service.object.namespace
-        kinds = {pod.facts.shape: pod for pod in demand.pods}.values()
-        return {
-            to.where
-            for pod in kinds
-            for to in index.find(ctx, namespace, entry_labels(demand, pod, selector))
-        }
 
     def _entry_ports(self, ctx: Context, name: NameFacts, info: ServiceInfo) -> tuple[tuple[int, str], ...]:
         """Return the number and name of each port of the ServiceEntry that would select the entries."""
@@ -214,11 +204,6 @@ class Demands:
         """Return the subsets of a hostname. The Pods leave a global name, so there any rule counts."""
         others = () if name.is_ordinary else self._subsets.of(ctx, name.service.partition("/")[0], host, None)
         return *name.subsets, *others
-
-
-def _keys_of(subsets: Sequence[LabelSubset]) -> tuple[str, ...]:
-    """Return the labels that *subsets* use, also those that peers may not set."""
-    return tuple(sorted({key for subset in subsets for key, _ in subset.labels}))
 
 
 def _can_count_twice(name: NameFacts, demand: Demand) -> bool:

@@ -4,6 +4,7 @@ A ztunnel counts both a Pod and its entry. An Envoy keeps only the first of two 
 endpoint of a ServiceEntry. So the two need different entries.
 """
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -12,10 +13,13 @@ from msgspec.structs import replace
 from peerd.addon.mirrors.same_network_pods import port_name
 from peerd.addon.routing.assignment import MirrorTarget
 from peerd.derive import labels
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.label_subsets import LabelSubset
 from peerd.derive.incremental.engine import Context
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.generated_names import mirrored_name, private_selector
+from peerd.derive.workloads.endpoints import target_ports
 from peerd.model import keys
 from peerd.model.address import Workload, ip_text
 from peerd.model.generated import LOCAL_WEIGHT_PREFIX, GeneratedWorkloadEntry, WeightedPod
@@ -45,7 +49,7 @@ class LocalPod(NamedTuple):
     @property
     def target_ports(self) -> dict[int, int]:
         """The Pod's port for each port of the Service."""
-        return {port.service_port: port.target_port for port in self.workload.services[0].ports}
+        return target_ports(self.workload.services[0])
 
     @property
     def is_plain_ambient(self) -> bool:
@@ -102,6 +106,19 @@ def entry_labels(demand: Demand, pod: LocalPod, selector: Selector) -> dict[str,
         of_subsets = {key: value for key, value in pod.facts.shape.labels if key in demand.subset_keys}
         return of_subsets | chosen | dict(private_selector(demand.host))
     return chosen | dict(demand.service.selector if selector is Selector.SERVICE else _of_mirror(demand))
+
+
+def selecting(ctx: Context, given: GivenNames, demand: Demand, selector: Selector) -> set[str]:
+    """Return the users' Services and ServiceEntries that would select the entries for *selector*."""
+    index, namespace = given.hostnames.selecting, demand.service.object.namespace
+    kinds = {pod.facts.shape: pod for pod in demand.pods}.values()
+    marks = (entry_labels(demand, pod, selector) for pod in kinds)
+    return {to.where for each in marks for to in index.find(ctx, namespace, each)}
+
+
+def subset_keys(subsets: Iterable[LabelSubset]) -> tuple[str, ...]:
+    """Return the labels that *subsets* use, also those that peers may not set."""
+    return tuple(sorted({key for subset in subsets for key, _ in subset.labels}))
 
 
 def mirrored_service(_ctx: Context, _key: str, demand: Demand) -> dict[MirrorKey, Mirrored]:

@@ -1,6 +1,6 @@
 """Lists the Pods of a global name in WorkloadEntries, while no selector is right for them.
 
-global_entries/pod_selectors.py decides that.
+service_entries/pod_selectors.py decides that.
 
 For example, the Pod of a migration Job has all labels of the servers, but not their port. Each server then
 gets an entry like those for weights, with the weight 1 and its own ports. Once
@@ -10,7 +10,7 @@ A peer's call names only the global name, and the ztunnel of a listed Pod then t
 target port. So while the numbers differ, our gateways call only the Pods that have this one.
 """
 
-from peerd.addon.local_weights.entries import Demand, LocalPod, Selector, entry_labels
+from peerd.addon.local_weights.entries import Demand, LocalPod, Selector, selecting, subset_keys
 from peerd.addon.routing.assignment import LocalWeights
 from peerd.addon.service_entries.pod_selectors import PodSelector, PodSelectors
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -56,7 +56,6 @@ class ListedPods:
         pods = [LocalPod(facts, pod) for pod in workloads if (facts := ctx.get(inputs.pods, pod.uid))]
         if len(pods) < len(workloads) or not all(pod.is_plain_ambient for pod in pods):
             return None
-        subsets = self._subsets.of(ctx, name.namespace, name.host, None)
         demand = Demand(
             host=listed_host(service),
             service=info,
@@ -65,15 +64,10 @@ class ListedPods:
             weight=1,
             selectors=(Selector.SERVICE_ENTRY,),
             entry_ports=tuple((port.number, port.name) for port in entry.ports),
-            subset_keys=tuple(sorted({key for subset in subsets for key, _ in subset.labels})),
+            subset_keys=subset_keys(self._subsets.of(ctx, name.namespace, name.host, None)),
             by_synthetic=False,
         )
-        kinds = {pod.facts.shape: pod for pod in pods}.values()
-        marks = (entry_labels(demand, pod, Selector.SERVICE_ENTRY) for pod in kinds)
-        is_selected_by_others = any(
-            any(self._given.hostnames.selecting.find(ctx, name.namespace, to)) for to in marks
-        )
-        return None if is_selected_by_others else demand
+        return None if selecting(ctx, self._given, demand, Selector.SERVICE_ENTRY) else demand
 
     def follow(
         self, engine: Engine, written: Collection[str, LocalWeights]
@@ -105,12 +99,8 @@ class ListedPods:
                     ports = frozenset(
                         to for to in ports if any(to not in pod.target_ports for pod in demand.pods)
                     )
-            where, host = scoped.info.where, scoped.definition.host
-            return keyed(
-                [AddonProblem.PodsLackPort(where, "spec.selector", host, some_of(map(str, ports)))]
-                if ports
-                else []
-            )
+            about = scoped.info.where, "spec.selector", scoped.definition.host, some_of(map(str, ports))
+            return keyed([AddonProblem.PodsLackPort(*about)]) if ports else {}
 
         return (
             engine.derive(

@@ -30,12 +30,12 @@ _LINKS_PER_ENTRY = 10  # istiod computes each entry again for each mirror
 class WeightedPods:
     """Derives the `entries` for the *demands* that fit, and keeps their effect in `table`, by hostname.
 
-    `hidden_entries` has the ordinary names that need a ServiceEntry. `objects` and `network` make up the
-    mirror whose Services select entries.
+    `hidden_entries` has the ordinary names that need a ServiceEntry. `objects` has the mirrored
+    Services that select entries.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads, demands: Collection[str, Demand]) -> None:
-        self._inputs, self._mesh = given.inputs, given.mesh
+        self._inputs = given.inputs
         self._links = engine.aggregate(
             "links that copy entries", (given.gateways.remote,), lambda *_: [(ONLY, 1)]
         )
@@ -53,10 +53,6 @@ class WeightedPods:
             lambda to: to.is_ordinary and Selector.SERVICE_ENTRY in to.selectors,
         )
         self.objects = engine.derive_many("Services that select local entries", granted, mirrored_service)
-        in_use = engine.distinct("mirror of local weights", (self.objects,), lambda _: [WEIGHTED])
-        self.network = engine.derive(
-            "network of local weights", in_use, lambda ctx, *_: self._mesh.of(ctx).network
-        )
         self.table = engine.derive("local weights", granted, self._in_effect)
 
     def _limit(self, ctx: Context) -> int:

@@ -28,7 +28,8 @@ IDENTITY_MIRROR = "peerd-identities"
 """The name of the mirror that has the identities of all peers, and no endpoint."""
 LOCAL_MIRROR = "peerd-local"
 """The name of the mirror that leads to our own gateway."""
-OWN_MIRRORS = frozenset({IDENTITY_MIRROR, LOCAL_MIRROR, WEIGHTS_MIRROR})
+_OWN_NAMES = {IDENTITIES: IDENTITY_MIRROR, LOCAL: LOCAL_MIRROR, WEIGHTED: WEIGHTS_MIRROR}
+OWN_MIRRORS = frozenset(_OWN_NAMES.values())
 """The mirrors with objects that stand for no peer."""
 
 
@@ -42,12 +43,8 @@ def mirror_name(cluster: str) -> str:
 
     It is the cluster's name. One that is no valid key, or looks like a name of peerd's own, gets a hash.
     """
-    if cluster == IDENTITIES:
-        return IDENTITY_MIRROR
-    if cluster == LOCAL:
-        return LOCAL_MIRROR
-    if cluster == WEIGHTED:
-        return WEIGHTS_MIRROR
+    if cluster in _OWN_NAMES:
+        return _OWN_NAMES[cluster]
     is_key = re.fullmatch(r"\w[-.\w]{0,199}", cluster, re.ASCII)
     if is_key and cluster not in OWN_MIRRORS and not re.search(rf"^{WAKE}|-peerd-[0-9a-f]+$", cluster):
         return cluster

@@ -78,7 +78,7 @@ class IstiodReaders:
 
     def _note_versions(self, reports: Iterable[ReplicaReport]) -> None:
         """While an istiod is not connected, it may be one that we have seen, so no version is forgotten."""
-        # A replica of an older release reports readers, but no versions.
+        # Readers without a version count as istiods of an unknown one.
         told = {version for report in reports if report.readers for version in report.versions or [()]}
         all_read = max(map(min, self._counts.values()), default=0) >= max(self.istiods, 1)
         self._knows_all = all_read and () not in told

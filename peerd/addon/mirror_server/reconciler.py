@@ -182,8 +182,7 @@ class SecretReconciler:
     def _is_held_elsewhere(self, entry: SecretEntry) -> bool:
         """Return whether another Secret seems to have the id of *entry*.
 
-        Only a former Secret of peerd can have that of an own mirror, and it has the peers' ids too. Otherwise
-        istiod may read the mirror from a replica of an older release, which does not count those readers.
+        Only a former Secret of peerd can have that of an own mirror, and it has the peers' ids too.
         """
         if entry.name not in OWN_MIRRORS:
             return self._is_ignored(entry)

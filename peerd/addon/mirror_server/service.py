@@ -117,9 +117,7 @@ class Mirrors:
             tasks.create_task(self._end_overlaps())
             while not self._is_leaving:
                 if self._config.mirror_addr and self.secret.is_listed and (write is None or write.done()):
-                    write = tasks.create_task(
-                        self._reconcile_secret()
-                    )  # it refreshes first, and may then wait
+                    write = tasks.create_task(self._reconcile_secret())  # it refreshes first, and may wait
                 else:
                     self._refresh()
                 await asyncio.sleep(_TICK)
@@ -157,11 +155,8 @@ class Mirrors:
 
     def view(self) -> MirrorsView:
         """Return the page `/debug/mirrors`: the Secret's state, and each mirror's ids and readers."""
-        reconciler, annotations, settled = (
-            self._reconciler,
-            self.secret.metadata.annotations,
-            self._reconciler.settled(),
-        )
+        reconciler, annotations = self._reconciler, self.secret.metadata.annotations
+        settled = reconciler.settled()
         mirrors = (
             MirrorView(
                 self._clusters[links[0]],

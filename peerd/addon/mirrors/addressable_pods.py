@@ -15,7 +15,7 @@ from peerd.addon.mirrors.sizes import exceeds_mirror, pod_bytes
 from peerd.addon.routing.assignment import MirroredAssignment, MirrorTarget
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.imported_services import import_key
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.problems import keyed
 from peerd.model.address import IPFamilies, NetworkMode, Workload
 from peerd.model.diagnostic import Diagnostic
@@ -60,7 +60,9 @@ class AddressablePods:
         )
         pods = engine.derive_many("Pods of mirrored imports", owned, self._pods, joined=(self._imported,))
         sizes = engine.aggregate("sizes of known Pods", (pods,), _size)
-        self._too_large = engine.derive("links with too many Pods to know", sizes, _is_too_large)
+        self._too_large = engine.derive(
+            "links with too many Pods to know", sizes, lambda _c, _k, to: exceeds_mirror(to.amount) or None
+        )
         self.table = engine.derive(
             "known Pods", pods, lambda ctx, _key, pod: None if ctx.get(self._too_large, pod.link) else pod
         )
@@ -96,11 +98,6 @@ def _same_network_service(
 def _size(_key: _Key, pod: AddressablePod) -> Iterable[tuple[str, int]]:
     """Return a Pod's link and its estimated bytes in the mirror, to be summed for each link."""
     return [(pod.link, pod_bytes(pod.target, pod.workload))]
-
-
-def _is_too_large(_ctx: Context, _link: str, size: Total) -> bool | None:
-    """Return True if a link's Pods exceed the byte limit of a mirror, and otherwise None."""
-    return exceeds_mirror(size.amount) or None
 
 
 def _report(_ctx: Context, link: str, _is_large: object) -> dict[str, Diagnostic]:

@@ -140,10 +140,8 @@ def identity_objects(
     objects: dict[MirrorKey, Mirrored] = {(mirror, "services", target.namespace, target.name): target.service}
     endpoints = []
     for identity in identities:
-        spiffe_id, name = (
-            parse_spiffe_id(identity),
-            mirrored_name(target.name, f"{target.namespace} {identity}"),
-        )
+        spiffe_id = parse_spiffe_id(identity)
+        name = mirrored_name(target.name, f"{target.namespace} {identity}")
         address = unused_address_for(name)
         service = target.name if for_ztunnels and spiffe_id.namespace == target.namespace else ""
         objects[mirror, "pods", spiffe_id.namespace, name] = MirrorPod(

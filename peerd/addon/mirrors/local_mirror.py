@@ -5,7 +5,7 @@ For ztunnels, all Pods of one mirror are in one network. So no other mirror can 
 
 from peerd.addon.mirrors.identities import identity_objects
 from peerd.addon.routing.assignment import LoadAssignment
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model.federation import NetworkGateway
 from peerd.model.mirror import LOCAL, ZTUNNELS, Mirrored, MirrorGateway, MirrorKey, MirrorSlice
@@ -14,31 +14,13 @@ from peerd.model.private_networks import PrivateNetwork
 LOCAL_NETWORK = f"{PrivateNetwork.LOCAL}gateway"
 
 
-class LocalMirror:
-    """Derives the `objects` and the `network` of that mirror, from the *address* of our gateway."""
-
-    def __init__(
-        self,
-        engine: Engine,
-        assignments: Collection[str, LoadAssignment],
-        address: Collection[str, NetworkGateway],
-    ) -> None:
-        self.network = engine.derive_many(
-            "network of our gateway", address, lambda *_: {LOCAL: LOCAL_NETWORK}
-        )
-        self.objects = (
-            engine.derive_many("our gateway in its mirror", address, _gateway),
-            engine.derive_many("local Pods in synthetic waypoints", assignments, _synthetic_pods),
-        )
-
-
-def _gateway(_ctx: Context, _key: str, address: NetworkGateway) -> dict[MirrorKey, Mirrored]:
+def local_gateway(_ctx: Context, _key: str, address: NetworkGateway) -> dict[MirrorKey, Mirrored]:
     """Return the Gateway that leads ztunnels to our own gateway's Service."""
     gateway = MirrorGateway(LOCAL_NETWORK, (address.value,), HBONE_PORT, address.service_account, ZTUNNELS)
     return {(LOCAL, "gateways", address.namespace, LOCAL_NETWORK): gateway}
 
 
-def _synthetic_pods(_ctx: Context, _key: str, assignment: LoadAssignment) -> dict[MirrorKey, Mirrored]:
+def local_pods(_ctx: Context, _key: str, assignment: LoadAssignment) -> dict[MirrorKey, Mirrored]:
     """Return the synthetic waypoint of a mixed name, with the identities and the weight of the local Pods.
 
     They stay while no peer gets calls. So the synthetic waypoint still has an endpoint when its last peer

@@ -1,21 +1,20 @@
 """Assembles the objects of all mirrors, and adds the Namespaces and Nodes that they refer to."""
 
-from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Iterable
+from typing import Any
 
 from msgspec.structs import replace
 
 from peerd.addon.mirrors.addressable_pods import AddressablePods
+from peerd.addon.mirrors.endpoint_groups import Spread
 from peerd.addon.mirrors.entry_waypoints import EntryWaypoints
 from peerd.addon.mirrors.gateway_entries import entry_selector, gateway_entries, missing_entries
 from peerd.addon.mirrors.identities import IdentityMirror
-from peerd.addon.mirrors.local_mirror import LOCAL_NETWORK
+from peerd.addon.mirrors.local_mirror import LOCAL_NETWORK, local_gateway, local_pods
 from peerd.addon.mirrors.networks import MirrorNetworks
 from peerd.addon.mirrors.same_network_pods import SameNetworkPods, port_name
-from peerd.addon.mirrors.spreading import Spreading
 from peerd.addon.mirrors.synthetic_pods import SyntheticPods
 from peerd.addon.routing.assignment import LoadAssignment, MirroredAssignment, mirrored_assignments_of
-from peerd.addon.routing.tables import IstiodTables
 from peerd.addon.subsets.records import PeerMembers
 from peerd.derive import labels
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -23,6 +22,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.istiod_scope import matching_labels
 from peerd.model.address import Locality, Workload
+from peerd.model.federation import NetworkGateway
 from peerd.model.generated import istiod_versions
 from peerd.model.keys import NETWORK
 from peerd.model.mirror import (
@@ -41,13 +41,6 @@ from peerd.model.mirror import (
 _Objects = dict[MirrorKey, Mirrored]
 
 
-class OwnMirror(NamedTuple):
-    """A mirror that stands for no peer: its Istio network, and its objects."""
-
-    network: Collection[str, str]
-    objects: Sequence[Collection[MirrorKey, Mirrored]]
-
-
 class MirrorContents:
     """Derives all that the mirrors contain from the load assignments.
 
@@ -59,31 +52,21 @@ class MirrorContents:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        tables: IstiodTables,
         assignments: Collection[str, LoadAssignment],
-        spreading: Spreading,
+        networks: MirrorNetworks,
+        spreads: Collection[tuple[str, str], Spread],
         *,
         same_network_pods: Collection[tuple[str, str], Workload],
-        missing_families: Collection[str, str],
         subsets: Collection[tuple[str, str], PeerMembers],
         groups: Collection[MirrorKey, Mirrored],
-        own: Sequence[OwnMirror],
+        own_gateway: Collection[str, NetworkGateway],
+        local_weights: Collection[MirrorKey, Mirrored],
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._direct = given.global_services.flat_endpoints
         self._flags = given.inputs.istiod
-        self._spreads = spreading.table
-        self._subsets = subsets
-        self.networks = networks = MirrorNetworks(
-            engine,
-            given,
-            tables,
-            assignments,
-            spreading.networks,
-            missing_families=missing_families,
-            subsets=subsets,
-        )
+        self._spreads, self._subsets = spreads, subsets
         mirrored_assignments = engine.derive_many(
             "mirrored assignments", assignments, mirrored_assignments_of
         )
@@ -92,11 +75,13 @@ class MirrorContents:
         identities = IdentityMirror(engine, assignments, networks.mirrors)
         # istiod keeps our own mirrors when they are empty, and still copies each WorkloadEntry for them.
         kept = engine.derive_many("own mirrors that istiod keeps", given.inputs.taken, self._kept_networks)
-        with_nodes = engine.distinct("mirror of node ports", (networks.node_ports,), lambda _: [WEIGHTED])
-        of_nodes = engine.derive(
-            "network of node ports", with_nodes, lambda ctx, *_: self._mesh.of(ctx).network
+        # Two mirrors stand for no peer: one on our network, and one that leads to our own gateway.
+        in_use = engine.distinct(
+            "mirror of weights", (local_weights, networks.node_ports), lambda _: [WEIGHTED]
         )
-        of_own = identities.network, *(to.network for to in own), of_nodes, kept
+        near = engine.derive("network of that mirror", in_use, lambda ctx, *_: self._mesh.of(ctx).network)
+        local = engine.derive_many("network of our gateway", own_gateway, lambda *_: {LOCAL: LOCAL_NETWORK})
+        of_own = identities.network, local, near, kept
         of_ztunnels = engine.union("networks of all mirrors", networks.of_ztunnels, *of_own)
         waypoints = EntryWaypoints(engine, given, of_ztunnels)
         self.weighted_pods = same_network.weighted
@@ -110,7 +95,9 @@ class MirrorContents:
             ),
             *same_network.objects,
             identities.objects,
-            *(table for mirror in own for table in mirror.objects),
+            engine.derive_many("our gateway in its mirror", own_gateway, local_gateway),
+            engine.derive_many("local Pods in synthetic waypoints", assignments, local_pods),
+            local_weights,
             networks.gateways,
             networks.node_ports,
             waypoints.objects,
@@ -125,13 +112,12 @@ class MirrorContents:
             engine.derive_many("nodes of mirrors", localities, _node),
             *objects,
         ]
-        self.envoy_pools = spreading.pools
         self.uses = engine.derive_many("uses of mirrors", mirrored_assignments, self._use)
         self.entries = engine.derive_many(
             "entries for gateways on our network", mirrored_assignments, gateway_entries
         )
         missing = engine.derive_many("peers without such entries", assignments, missing_entries)
-        self.diagnostics = missing, networks.diagnostics, addressable.diagnostics, identities.diagnostics
+        self.diagnostics = missing, addressable.diagnostics, identities.diagnostics
 
     def _kept_networks(self, ctx: Context, _key: str, taken: dict[str, bool]) -> dict[str, str]:
         """Return a network for each of our own mirrors that istiod has taken."""

@@ -51,7 +51,7 @@ class NamedPods:
         self._local_names = given.inputs.pod_names  # has a StatefulSet's Pod even before it has an address
         by_name = engine.index("Pods that ask for a real name", wanted, lambda _key, named: (named.key,))
         self.table = engine.derive("Pods with their real name", by_name, self._merge)
-        self.objects = engine.derive("mirrored Pods with their real name", self.table, _pod_of)
+        self.objects = engine.derive("mirrored named Pods", self.table, lambda _ctx, _key, to: to.pod)
 
     def _merge(self, ctx: Context, key: MirrorKey, wanted: Sequence[NamedPod]) -> NamedPod | None:
         """Return one Pod with the ports of all Services that ask for this name.
@@ -66,8 +66,3 @@ class NamedPods:
         first = wanted[0]
         ports = dict(port for named in wanted if named.uid == first.uid for port in named.pod.ports)
         return replace(first, pod=replace(first.pod, ports=tuple(ports.items()), hostname="", subdomain=""))
-
-
-def _pod_of(_ctx: Context, _key: MirrorKey, named: NamedPod) -> MirrorPod:
-    """Return the mirrored Pod that has the same name as the real Pod in the peer cluster."""
-    return named.pod

@@ -153,7 +153,6 @@ class MirrorNetworks:
         assignments: Collection[str, LoadAssignment],
         spread: Collection[SpreadNetwork, SpreadNetwork],
         *,
-        missing_families: Collection[str, str],
         subsets: Collection[tuple[str, str], PeerMembers],
     ) -> None:
         self._mesh = given.mesh
@@ -176,13 +175,12 @@ class MirrorNetworks:
         )
         self._needed = engine.distinct("unhealthy peers that entries need", (assignments,), _needed_peers)
         self._bridge_ports = needed_bridge_ports(engine, given)
-        links = engine.derive(
+        self._links = links = engine.derive(
             "peers of links",
             gateways.remote,
             self._peer,
             joined=(self._views, gateways.health, gateways.duplicates.displaced, tables.hop.in_use),
         )
-        self._links = links
         self.mirrors = engine.derive("mirrors", links, lambda _c, _k, to: Mirror(to.cluster, to.is_avoided))
         by_cluster = engine.index(
             "links of mirrors", links, lambda _k, to: [to.cluster] if to.cluster else []
@@ -216,7 +214,7 @@ class MirrorNetworks:
             "problems of networks",
             engine.derive_many("networks with several peers", by_network, _check_network),
             engine.derive_many(
-                "gateways in other IP families", missing_families, self._check_family, joined=(links,)
+                "gateways in other IP families", tables.families.missing, self._check_family, joined=(links,)
             ),
             engine.derive_many("Envoys without the hop", bypassing, self._report_hop_bypass),
         )
@@ -373,12 +371,8 @@ def _needed_peers(assignment: LoadAssignment) -> Iterator[str]:
     They get calls because the healthy clusters are too small, so their gateway must not be switched off.
     """
     for peer in assignment.peers:
-        is_called = (
-            peer.envoy.entry
-            and peer.envoy.entry.is_selected
-            and peer.call_share.is_called
-            and not peer.call_share.last
-        )
+        is_selected, call_share = peer.envoy.entry and peer.envoy.entry.is_selected, peer.call_share
+        is_called = is_selected and call_share.is_called and not call_share.last
         if is_called and peer.facts.imported.health in _MAY_BE_NEEDED:
             yield peer.cluster
 

@@ -68,12 +68,9 @@ class NodePortServices:
             return None
         if not all(isinstance(gateway.address.destination, NetworkAddress) for gateway in gateways):
             return None
-        scope = self._scope.global_labels(ctx, gateways[0].namespace)
-        if (
-            scope is None
-            or self._scope.lacks_rules(ctx)
-            or not ctx.ask(self._mesh.discovered, gateways[0].namespace)
-        ):
+        namespace = gateways[0].namespace
+        scope = self._scope.global_labels(ctx, namespace)
+        if scope is None or self._scope.lacks_rules(ctx) or not ctx.ask(self._mesh.discovered, namespace):
             return None
         return labels.freeze(dict(scope) | _NO_WAYPOINT)
 

@@ -16,6 +16,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY
 from peerd.derive.names.generated_names import mirrored_name, pod_name
+from peerd.derive.workloads.endpoints import target_ports
 from peerd.model import keys
 from peerd.model.address import Locality, Workload, ip_text
 from peerd.model.dangers import Proxies
@@ -102,7 +103,7 @@ class SameNetworkPods:
         # Envoys would not notice a change of these fields, so it makes another Pod.
         name = mirrored_name(target.name, repr((workload.uid, pod.account, pod.locality, pod.labels)))
         names = [name, *(f"{name}-{copy}" for copy in range(1, member.weight))]
-        peer_ports = _target_ports(workload)
+        peer_ports = target_ports(workload.services[0])
         ports = tuple(
             (port.name, peer_ports[port.number]) for port in target.service.ports if port.number in peer_ports
         )
@@ -127,13 +128,13 @@ class SameNetworkPods:
     def _pod(self, ctx: Context, member: _ServicePod) -> MirrorPod:
         """Return the mirrored Pod for a peer's Pod, with its addresses and the ports of one Service."""
         target, workload = member.target, member.workload
-        service = target.name if member.for_ztunnels else ""
+        service, ports = target.name if member.for_ztunnels else "", target_ports(workload.services[0])
         return MirrorPod(
             addresses=tuple(map(ip_text, workload.addresses)),
             account=workload.service_account,
             locality=workload.locality or Locality(),
             labels=self._labels(ctx, workload),
-            ports=shared(tuple((port_name(number), to) for number, to in _target_ports(workload).items())),
+            ports=shared(tuple((port_name(number), to) for number, to in ports.items())),
             service=service,
             has_node=True,
             # Peers do not send the hostname. A StatefulSet sets it to the Pod's name.
@@ -183,11 +184,6 @@ def _for_subsets(
     return objects | {
         (cluster, "endpointslices", namespace, usual): MirrorSlice(target.name, ports, endpoints)
     }
-
-
-def _target_ports(workload: Workload) -> dict[int, int]:
-    """Return the port of a peer's Pod for each port of the Service."""
-    return {port.service_port: port.target_port for port in workload.services[0].ports}
 
 
 def _real_name_key(member: _ServicePod) -> MirrorKey | None:

@@ -14,13 +14,14 @@ from peerd.addon.routing.assignment import PeerAssignment
 from peerd.addon.subsets.records import Member, SubsetAssignment, spread_key
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import mirrored_name, second_entry_name
+from peerd.derive.workloads.endpoints import target_ports
 from peerd.model import keys
 from peerd.model.address import Locality, ip_text
 from peerd.model.generated import GeneratedServiceEntry, SecondServiceEntry
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.kube.istio import WorkloadEntrySpec
 from peerd.model.mirror import Mirrored, MirrorEndpoint, MirrorKey, MirrorPod, MirrorSlice, unused_address_for
-from peerd.routing.traffic_distribution import fill_locality, main_locality
+from peerd.routing.traffic_distribution import main_locality, pods_by_locality
 
 _HBONE = {keys.TUNNEL: "http"}
 
@@ -77,8 +78,7 @@ class SubsetEndpoints:
                 )
                 objects |= pods
                 endpoints += repeat_endpoint(MirrorEndpoint(address, identity.namespace, copy), weight)
-            served = peer.envoy_ports - member.missing_ports
-            ports = tuple((port.name, port.number) for port in target.service.ports if port.number in served)
+            ports = target.slice_ports(peer.envoy_ports - member.missing_ports)
             slice_name = f"{target.name}.subset-{member.address.number}"
             objects[peer.cluster, "endpointslices", target.namespace, slice_name] = MirrorSlice(
                 target.name, ports, tuple(endpoints), for_ztunnels=False
@@ -109,7 +109,7 @@ class SubsetEndpoints:
                 for network, locality, weight in self._behind_address(ctx, key, peer, member)
             ]
             if pod := member.workload:
-                targets = {port.service_port: port.target_port for port in pod.services[0].ports}
+                targets = target_ports(pod.services[0])
                 endpoint = WorkloadEntrySpec(
                     address=ip_text(peer.facts.imported.ip_family.choose(pod.addresses)),
                     ports={port.name: targets[port.number] for port in first.ports},
@@ -131,11 +131,7 @@ class SubsetEndpoints:
         """Return the networks, localities and weights that spread requests over the Pods of a group."""
         if member.address is None:
             return []
-        imported, network = peer.facts.imported, member.address.network(peer.cluster)
-        places = [
-            (fill_locality(to.locality, imported.origin.locality), to.healthy)
-            for to in imported.service.capacity
-        ]
+        network, places = member.address.network(peer.cluster), pods_by_locality(peer.facts.imported)
         locality = main_locality(places) if member.keeps_locality else Locality()
         spread = ctx.get(self._spreads, spread_key(key, peer.cluster, member.address))
         if spread is None:

@@ -75,7 +75,7 @@ class SyntheticPods:
         # istiod lists the gateway once for each locality, and Envoy keeps only the first. So that one needs
         # the whole weight. The others would only take from it where a rule distributes requests by region.
         listed = (weights if peer.status.splitting_rule else {}) | {first: envoy_weight}
-        ports = self._common_ports() if envoy_weight else ()
+        ports = self._target.slice_ports(peer.envoy_ports) if envoy_weight else ()
         kinds = list(_identities_and_localities(peer.identities, weights, listed))
         spread = self._spread
         has_fallback = (
@@ -186,16 +186,6 @@ class SyntheticPods:
         """Return a synthetic Pod's labels: its Istio network and, for sidecars, `tlsMode: istio`."""
         tls = ((keys.TLS_MODE, "istio"),) if for_sidecars else ()
         return shared(((keys.NETWORK, network), *tls))
-
-    def _common_ports(self) -> tuple[tuple[str, int], ...]:
-        """Return the name and number of each port of the local Service that the peer serves too.
-
-        Its gateway would refuse calls to the others.
-        """
-        peer_ports = self._peer.envoy_ports
-        return tuple(
-            (port.name, port.number) for port in self._target.service.ports if port.number in peer_ports
-        )
 
     def _add_pod(
         self,

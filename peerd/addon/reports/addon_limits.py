@@ -50,7 +50,6 @@ class AddonLimits:
         self._names = given.global_services
         self._inputs = given.inputs
         self._hostnames = given.hostnames
-        self._flags = given.inputs.istiod
         self._preferences = tables.preferences
         self._steering = tables.steering.table
         self._scope = IstiodScope(given)
@@ -74,15 +73,11 @@ class AddonLimits:
 
     def _check_ingress(self, ctx: Context, _key: str, service: Service) -> dict[str, Diagnostic]:
         """Report the label that istiod may forget, also without a peer: a remote secret has that effect."""
-        meta, fault, flags = service.metadata, INGRESS_SKIPS_WAYPOINT, ctx.get(self._flags, ONLY)
+        meta, fault, flags = service.metadata, INGRESS_SKIPS_WAYPOINT, ctx.get(self._inputs.istiod, ONLY)
         namespace = ctx.get(self._inputs.namespaces, meta.namespace)
         host = self._names.local_host(meta.name, meta.namespace)
         info = ctx.get(self._hostnames.table, f"{meta.namespace}/{host}")
-        if (
-            info is None
-            or not fault.affects_any(istiod_versions(flags))
-            or not self._scope.is_global(ctx, info)
-        ):
+        if not (info and fault.affects_any(istiod_versions(flags)) and self._scope.is_global(ctx, info)):
             return {}
         if not asks_alone_for_waypoint(meta.labels, namespace.labels if namespace else {}):
             return {}
@@ -120,7 +115,7 @@ class AddonLimits:
         if name is not None and not name.peers:
             # Without global names, wrong labels hide the peers too.
             return {} if scoped.has_global_names else keyed(self._of_labels(ctx, scoped))
-        if name is not None and (flags := ctx.get(self._flags, ONLY)) is not None and not flags.safe:
+        if name is not None and (flags := ctx.get(self._inputs.istiod, ONLY)) is not None and not flags.safe:
             return keyed(
                 [AddonProblem.IstiodIgnoresPeers(scoped.info.where, "metadata.labels", flags.problem)]
             )
@@ -171,8 +166,8 @@ class AddonLimits:
 
     def _of_ordinary_name(self, ctx: Context, info: ServiceInfo) -> Iterator[Diagnostic]:
         host, mode = info.service.hostname, (info.service.load_balancing or LoadBalancing()).mode
-        if mode is Mode.FAILOVER and (field := self._takes_our_calls(ctx, info.key)):
-            yield AddonProblem.DistributionBeforeSteering(info.where, field, host)
+        if mode is Mode.FAILOVER and (policy := ctx.get(self._steering, info.key)) and policy.moves_our_calls:
+            yield AddonProblem.DistributionBeforeSteering(info.where, policy.steering.field, host)
         distribution = self._preferences.annotated(ctx, info)
         if mode is Mode.UNSPECIFIED and self._is_ignored(ctx, info, distribution):
             yield AddonProblem.DistributionIgnored(info.where, DISTRIBUTION.field, host, distribution)
@@ -193,13 +188,6 @@ class AddonLimits:
         rules = self._names.traffic.of(ctx, info, info.service.hostname)
         needs_locality = balancing == PREFER_REGION or any(rule.leaves_ready_pods for rule in rules)
         return needs_locality and not ctx.find(self._preferences.zones, ONLY)
-
-    def _takes_our_calls(self, ctx: Context, key: str) -> str:
-        """Return the field of the annotation that would take calls from our ready Pods, if there is one."""
-        policy = ctx.get(self._steering, key)
-        if policy is None or not policy.binds_us:
-            return ""
-        return policy.steering.field if policy.steering.weights or policy.steering.min_ready else ""
 
 
 def _of_headless(info: ServiceInfo, imports: list[Import]) -> Iterator[Diagnostic]:

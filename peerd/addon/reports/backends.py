@@ -166,18 +166,11 @@ class Backends:
         if has_ours or (name.serves_locally and not backend.subset):
             return None
         for peer in assignment.peers:
-            where, call_share = (
-                (peer.cluster, peer.facts.imported.origin.network),
-                assignment.call_share(peer.link),
-            )
-            works = (
-                peer.call_share.effect is not Effect.FAILING and peer.facts.sync_gap is not Reason.NOT_TAKEN
-            )
-            if (
-                works
-                and not peer.envoys_lack_family
-                and any(area.has(place, *where) for place in peer.envoy_localities)
-            ):
+            where = peer.cluster, peer.facts.imported.origin.network
+            call_share = assignment.call_share(peer.link)
+            fails = peer.call_share.effect is Effect.FAILING or peer.facts.sync_gap is Reason.NOT_TAKEN
+            localities = () if fails or peer.envoys_lack_family else peer.envoy_localities
+            if any(area.has(place, *where) for place in localities):
                 return None
             if any(area.has(place, *where) for place in localities_of(peer.facts.imported)):
                 lost[peer.cluster] = (

@@ -1,7 +1,5 @@
 """Reports the steering annotations that istiod's proxies cannot follow (`--mode=addon`)."""
 
-from collections.abc import Iterator
-
 from peerd.addon.routing.assignment import LoadAssignment, NameFacts
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -17,56 +15,43 @@ from peerd.routing.steering_policies import SteeringPolicy
 _TOLERANCE = 0.03
 
 
-class LostShares:
-    """Keeps at most two warnings for each steered hostname: about its shares, and about its standby."""
+def lost_shares(
+    engine: Engine,
+    given: GivenNames,
+    steering: Collection[str, SteeringPolicy],
+    assignments: Collection[str, LoadAssignment],
+) -> Collection[str, Diagnostic]:
+    """Return at most two warnings for each steered hostname: about its shares, and about its standby."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        steering: Collection[str, SteeringPolicy],
-        assignments: Collection[str, LoadAssignment],
-    ) -> None:
-        self._given, self._assignments = given, assignments
-        self.diagnostics = engine.derive_many(
-            "shares that do not hold", steering, self._check, joined=(assignments,)
-        )
-
-    def _check(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
-        """Return the first reason why the real shares of a hostname differ from its annotations."""
-        assignment = ctx.same(self._assignments)
+    def check(ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
+        assignment = ctx.same(assignments)
         if assignment is None or (plan := assignment.name.plan) is None:
             return {}
-        scoped = ctx.get(self._given.global_services.scoped, policy.service)
+        scoped = ctx.get(given.global_services.scoped, policy.service)
         place = scoped.info.where if scoped else f"Service/{policy.service}", policy.steering.field
-        problem = next(self._problems(place, key.partition("/")[2], policy, assignment, plan), None)
+        problem = _why_shares_differ(place, key, policy, assignment, plan) if plan.weighted else None
         found = keyed([problem], problem.code) if problem else {}
         if cause := _why_errors_move_nothing(assignment, plan):
             rule = next(to.rule for to in assignment.name.requests.policies if to.detects_outliers)
             found |= keyed([SteeringProblem.NoFailoverOnErrors(*place, rule, *cause)])
         return found
 
-    def _problems(
-        self,
-        place: tuple[str, str],
-        host: str,
-        policy: SteeringPolicy,
-        assignment: LoadAssignment,
-        plan: SteeringPlan,
-    ) -> Iterator[Diagnostic]:
-        """Yield the reasons, the strongest first. addon_limits.py reports a traffic distribution."""
-        name = assignment.name
-        if not plan.weighted:
-            return
-        if rule := _prefers_zone(name):
-            yield SteeringProblem.OutlierDetectionBeforeSteering(*place, rule)
-        if left_out := _on_other_kind_of_network(assignment):
-            yield SteeringProblem.SharesAcrossNetworks(*place, host, some_of(left_out))
-        if name.local_weights.obstacle:
-            yield SteeringProblem.WeightsAreRounded(*place, name.local_weights.obstacle)
-        if policy.steering.weights and not name.local_weights.is_granted and _is_coarse(assignment, plan):
-            text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
-            yield SteeringProblem.WeightsTooCoarse(*place, "its proxies", text)
+    return engine.derive_many("shares that do not hold", steering, check, joined=(assignments,))
+
+
+def _why_shares_differ(
+    place: tuple[str, str], key: str, policy: SteeringPolicy, assignment: LoadAssignment, plan: SteeringPlan
+) -> Diagnostic | None:
+    """Return the strongest reason. addon_limits.py reports a traffic distribution."""
+    name = assignment.name
+    if rule := _prefers_zone(name):
+        return SteeringProblem.OutlierDetectionBeforeSteering(*place, rule)
+    if left_out := _on_other_kind_of_network(assignment):
+        return SteeringProblem.SharesAcrossNetworks(*place, key.partition("/")[2], some_of(left_out))
+    if name.local_weights.obstacle:
+        return SteeringProblem.WeightsAreRounded(*place, name.local_weights.obstacle)
+    is_coarse = policy.steering.weights and not name.local_weights.is_granted and _is_coarse(assignment, plan)
+    return SteeringProblem.WeightsTooCoarse(*place) if is_coarse else None
 
 
 def _prefers_zone(name: NameFacts) -> str:

@@ -18,11 +18,8 @@ class IstiodServedNames(ServedNames):
         subsets: Collection[str, dict[str, tuple[str, ...]]],
         past: PastWaypoints,
     ) -> None:
-        self._assignments, self._subsets, self._passages = (
-            assignments.values,
-            subsets.values,
-            past.clusters.values,
-        )
+        self._assignments, self._subsets = assignments.values, subsets.values
+        self._passages = past.clusters.values
 
     def weights(self, key: str, caller: Locality | None) -> dict[str, int]:
         if (assignment := self._assignments.get(key)) is None:

@@ -87,5 +87,5 @@ class StandbyLoad:
 def _asks_for_standbys(name: NameFacts, policy: SteeringPolicy | None) -> bool:
     """Return whether the Service's owner wants peers to stand by, by a traffic distribution or steering."""
     if policy is not None and policy.binds_us:
-        return not (policy.steering.weights or policy.steering.min_ready)
+        return not policy.moves_our_calls
     return bool(name.preference.scopes or name.preference.stays_on_node)

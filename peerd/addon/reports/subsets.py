@@ -156,7 +156,7 @@ def _obstacle(peer: PeerMembers, subset: LabelSubset) -> Obstacle | None:
     if missing := [key for key, _ in subset.labels if key not in service.groups.keys]:
         return Obstacle(
             f"it does not announce its Pods' label {some_of(missing)}",
-            "apply the DestinationRule there too. Its peerd must be newer than 0.8, and run in mode addon",
+            "apply the DestinationRule there too. Its peerd must run in mode addon",
         )
     if service.sidecars and not peer.peer.is_direct:
         return Obstacle("its gateway cannot choose among Pods with a sidecar", "move them to ambient mode")

@@ -5,6 +5,7 @@ result is a `LoadAssignment`, which is named after Envoy's ClusterLoadAssignment
 """
 
 from collections import defaultdict
+from collections.abc import Container
 
 from msgspec.structs import replace
 
@@ -40,6 +41,10 @@ class MirrorTarget(Record, frozen=True):
     def is_headless(self) -> bool:
         """Whether it is a Service without a cluster IP, whose callers dial the addresses of Pods."""
         return not self.is_synthetic and not self.service.addresses
+
+    def slice_ports(self, served: Container[int]) -> tuple[tuple[str, int], ...]:
+        """Return the name and number of each *served* port. A peer's gateway would refuse the others."""
+        return tuple((port.name, port.number) for port in self.service.ports if port.number in served)
 
     def needs_entries(self, to: Import) -> bool:
         """Return whether ztunnels need WorkloadEntries to call a peer on our network through its gateway.

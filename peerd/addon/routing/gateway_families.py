@@ -4,9 +4,9 @@ istiod gives a single-stack Envoy only the gateways of its own family. ztunnels 
 others, as the Pods of an IPv6 cluster in EKS reach IPv4 addresses through their node.
 """
 
-from peerd.derive.given import Given
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import address_text, healthiest
-from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
+from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts
@@ -18,12 +18,12 @@ from peerd.model.kube.gateway import Gateway
 class GatewayFamilies:
     """Derives, in `missing`, the IP family that some Envoy needs and a link's gateway lacks, by link."""
 
-    def __init__(self, engine: Engine, given: Given, gateways: NetworkGateways) -> None:
-        self._inputs, self._gateways = given.inputs, gateways
+    def __init__(self, engine: Engine, given: GivenNames) -> None:
+        self._inputs, self._gateways = given.inputs, given.gateways
         self._of_envoys = engine.distinct("IP families of Envoys", (given.inputs.pods,), _only_family)
         joined = given.inputs.views, given.inputs.probes
         self.missing = engine.derive(
-            "IP families that links lack", gateways.remote, self._find, joined=joined
+            "IP families that links lack", given.gateways.remote, self._find, joined=joined
         )
         self._any = engine.distinct("any link without an IP family", (self.missing,), lambda _: [ONLY])
 

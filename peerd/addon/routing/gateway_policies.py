@@ -30,16 +30,11 @@ def network_obstacles(ctx: Context, ends: Ends, info: ServiceInfo) -> Iterator[M
     for pods in (*own, *gateways):
         policies = [each for each in ends.policies_of(ctx, pods) if selects(each, Direction.INGRESS, pods)]
         if policies and not any(admits_all_pods(policy, pods, HBONE_PORT) for policy in policies):
-            yield _obstacle(_names(policies))
+            yield _obstacle(policies)
     for drop in (drop for via in gateways for to in servers for drop in ends.drops(ctx, via, to)):
-        yield _obstacle(_names(drop.policies))
+        yield _obstacle(drop.policies)
 
 
-def _names(policies: Iterable[NetworkPolicy]) -> str:
-    """Return the `<namespace>/<name>` of the first few *policies*."""
-    return some_of(str(policy.key) for policy in policies)
-
-
-def _obstacle(policies: str) -> MixingObstacle:
-    """Return the obstacle that names these NetworkPolicies."""
-    return MixingObstacle(f"NetworkPolicy {policies} would judge local calls differently through our gateway")
+def _obstacle(policies: Iterable[NetworkPolicy]) -> MixingObstacle:
+    names = some_of(str(policy.key) for policy in policies)
+    return MixingObstacle(f"NetworkPolicy {names} would judge local calls differently through our gateway")

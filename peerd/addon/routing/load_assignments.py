@@ -4,7 +4,7 @@ No rule of routing is here; they are in rules.py.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
@@ -17,7 +17,6 @@ from peerd.addon.routing.assignment import (
     NameFacts,
     PeerServiceFacts,
 )
-from peerd.addon.routing.gateway_families import GatewayFamilies
 from peerd.addon.routing.hop_assignment import hop_facts
 from peerd.addon.routing.local_gateway import LocalGateway
 from peerd.addon.routing.mirror_sync import MirrorSync
@@ -33,9 +32,9 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.istiod_scope import IstiodScope
-from peerd.derive.workloads.endpoints import by_service
+from peerd.derive.workloads.endpoints import by_service, ready_services_of
 from peerd.limits import SELECTED_ACCOUNTS
-from peerd.model.address import Workload, WorkloadStatus
+from peerd.model.address import Workload
 from peerd.model.bridge import Way
 from peerd.model.mirror import LOCAL
 from peerd.model.record import shared
@@ -64,10 +63,9 @@ class LoadAssignments:
         self._given, self._tables, self._targets = given, tables, targets
         self._scope = IstiodScope(given)
         self.envoys = EnvoyCalls(engine, given)
-        self.families = GatewayFamilies(engine, given, given.gateways)
         self._mirror_sync = MirrorSync(engine, given.inputs)
         self._endpoints = engine.index_parts(
-            "workloads of peers by name", workloads, _hostnames_if_ready, by_service
+            "workloads of peers by name", workloads, ready_services_of, by_service
         )
         names = given.global_services
         unusual = shares_by_name(engine, tables.routing)
@@ -131,11 +129,10 @@ class LoadAssignments:
                 )
                 uses_hop = ctx.get(tables.hop.in_use, origin.peer) is not None
             pods = tuple(endpoints[origin.cluster])
-            family = self.families.missing_at(ctx, origin.peer)
-            facts = PeerServiceFacts(to, call_share, if_healthy, pods, gap, can_use_hop, uses_hop, family)
-            peers.append(
-                replace(facts, lacks_main_port=True) if plan and origin.peer in plan.replaced else facts
-            )
+            family = tables.families.missing_at(ctx, origin.peer)
+            is_replaced = plan is not None and origin.peer in plan.replaced
+            facts = to, call_share, if_healthy, pods, gap, can_use_hop, uses_hop, family, is_replaced
+            peers.append(PeerServiceFacts(*facts))
         if plan is not None:
             name = replace(
                 name, preference=replace(name.preference, main_port=plan.main), needed_ports=plan.needed
@@ -255,8 +252,3 @@ def _as_if_healthy(imported: Import, share: int) -> Import:
     """Return an import as it would be if its probes succeeded, and draining left it *share* of its calls."""
     well = replace(imported.origin, gateway_health=Health.GOOD, service_health=Health.GOOD, share=share)
     return replace(imported, origin=well)
-
-
-def _hostnames_if_ready(_uid: str, workload: Workload) -> Iterable[str]:
-    """Return the hostnames that a Workload serves, or nothing while it is not ready."""
-    return [entry.service for entry in workload.services if workload.status is WorkloadStatus.HEALTHY]

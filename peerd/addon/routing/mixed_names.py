@@ -91,7 +91,7 @@ class MixedNames:
             return None
         policy, distribution = ctx.same(self._steering), scoped.definition.distribution
         if policy is not None and policy.binds_us:
-            field, moves = policy.steering.field, bool(policy.steering.weights or policy.steering.min_ready)
+            field, moves = policy.steering.field, policy.moves_our_calls
         elif distribution.lower() == "any":
             field, moves = DISTRIBUTION.field, True
         elif any(rule.detects_outliers for rule in names.traffic.of(ctx, info, name.host)):

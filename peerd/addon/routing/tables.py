@@ -1,6 +1,7 @@
 """Connects the collections that decide where the calls of istiod's proxies go."""
 
 from peerd.addon.routing.decision import IstiodRouting
+from peerd.addon.routing.gateway_families import GatewayFamilies
 from peerd.addon.routing.mixed_names import MixedNames
 from peerd.addon.waypoints.past_waypoints import PastWaypoints
 from peerd.derive.differences.pod_rules import PodPolicies
@@ -39,4 +40,5 @@ class IstiodTables(RoutingTables):
             waypoint_shares=routing.waypoint_shares,
             calling_back=past.last_callers,
         )
+        self.families = GatewayFamilies(engine, given)
         self._connect(engine, given)

@@ -3,13 +3,12 @@
 This module also reports the steering that istiod's proxies cannot follow.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
 from peerd.addon.routing.assignment import LoadAssignment
-from peerd.addon.routing.tables import IstiodTables
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.problems import keyed
 from peerd.model.address import Workload
@@ -58,43 +57,24 @@ def _changed_weights(
     }
 
 
-class SteeringLimits:
-    """Reports where istiod's proxies cannot follow the annotations for weights and fail-over."""
+def steering_limits(
+    engine: Engine, names: GlobalServices, steering: Collection[str, SteeringPolicy], weights: Weights
+) -> Collection[str, Diagnostic]:
+    """Return the warnings about remote sidecars, which are not steered, and Pods that two Services share."""
 
-    def __init__(self, engine: Engine, given: GivenNames, tables: IstiodTables, weights: Weights) -> None:
-        self._cluster = given.settings.cluster_id
-        self._global_services = given.global_services
-        self._weights = weights
-        self.diagnostics = engine.derive_many(
-            "steering that istiod cannot do",
-            tables.steering.table,
-            self._check_steering,
-            joined=(weights.plans,),
-        )
+    def check(ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
+        scoped, problems = ctx.get(names.scoped, policy.service), []
+        place = f"{scoped.info.source if scoped else 'Service'}/{policy.service}", policy.steering.field
+        if any(imported.service.sidecars for imported in names.imports_of(ctx, key)):
+            problems.append(SteeringProblem.SteeringSkipsSidecars(*place))
+        # A mirror has a Pod once for each ordinary name.
+        if ctx.same(weights.plans) and ctx.get(names.local_ports, key) is None:
+            endpoints = weights.endpoints(ctx, key)
+            remote = (pod for cluster in endpoints.keys() - {weights.cluster} for pod in endpoints[cluster])
+            served = sorted({entry.service for pod in remote if pod.addresses for entry in pod.services})
+            found = filter(None, (ctx.get(names.names, each) for each in served))
+            if others := {f"{name.namespace}/{name.name}" for name in found} - {policy.service}:
+                problems.append(SteeringProblem.WeightsSharePods(*place, min(others)))
+        return keyed(problems)
 
-    def _service_of(self, ctx: Context, key: str) -> str:
-        """Return the `<namespace>/<name>` of the service with the hostname *key*, or "" if it is unknown."""
-        name = ctx.get(self._global_services.names, key)
-        return "" if name is None else f"{name.namespace}/{name.name}"
-
-    def _check_steering(self, ctx: Context, _key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
-        scoped = ctx.get(self._global_services.scoped, policy.service)
-        where = f"{'Service' if scoped is None else scoped.info.source}/{policy.service}"
-        return keyed(self._steering_problems(ctx, policy, where))
-
-    def _steering_problems(self, ctx: Context, policy: SteeringPolicy, where: str) -> Iterator[Diagnostic]:
-        """Report remote sidecars, which are not steered, and Pods that two Services share."""
-        place = where, policy.steering.field, "its proxies"
-        if any(imported.service.sidecars for imported in self._global_services.imports_of(ctx, policy.key)):
-            text = "the annotations do not apply to Pods with a sidecar in other clusters"
-            yield SteeringProblem.SteeringSkipsSidecars(*place, text)
-        if ctx.same(self._weights.plans) is None:
-            return
-        if ctx.get(self._global_services.local_ports, policy.key) is not None:
-            return  # a mirror has a Pod once for each Service
-        endpoints = self._weights.endpoints(ctx, policy.key)
-        remote = (each for cluster in endpoints.keys() - {self._cluster} for each in endpoints[cluster])
-        names = {entry.service for workload in remote if workload.addresses for entry in workload.services}
-        if others := {self._service_of(ctx, name) for name in sorted(names)} - {policy.service}:
-            text = f"Pods of other clusters also serve {min(others)}, and have one weight for both"
-            yield SteeringProblem.WeightsSharePods(*place, text)
+    return engine.derive_many("steering that istiod cannot do", steering, check, joined=(weights.plans,))

@@ -1,7 +1,7 @@
 """Reports the fields and ports of a Service that the ServiceEntry of its global name cannot express."""
 
-from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
@@ -15,10 +15,8 @@ from peerd.model.problems.istiod import IstiodProblem
 class UnsupportedServiceFields:
     """Reports the fields of a global Service that its ServiceEntry cannot express."""
 
-    def __init__(
-        self, engine: Engine, given: GivenNames, *, workloads: tuple[Collection[str, Workload], ...]
-    ) -> None:
-        self._dual_stack = engine.distinct("dual-stack services", workloads, _services_of_dual_stack)
+    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
+        self._dual_stack = engine.distinct("dual-stack services", given.workloads, _services_of_dual_stack)
         self.diagnostics = engine.derive_many(
             "fields that istiod loses", given.global_services.scoped, self._check_fields
         )

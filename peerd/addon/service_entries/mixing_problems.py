@@ -48,14 +48,8 @@ class MixingProblems:
                     clusters[obstacle].append(peer.cluster)
         problems: dict[str, Diagnostic] = {}
         for obstacle, names in clusters.items():
-            problem = AddonProblem.GlobalNameStaysHere(
-                request.service.where,
-                request.field,
-                host,
-                some_of(names),
-                obstacle.cause,
-                obstacle.fix or request.instead,
-            )
+            facts = host, some_of(names), obstacle.cause, obstacle.fix or request.instead
+            problem = AddonProblem.GlobalNameStaysHere(request.service.where, request.field, *facts)
             problems |= keyed([problem], f"{host} {obstacle.cause}")
         return problems
 

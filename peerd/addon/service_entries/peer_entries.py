@@ -22,7 +22,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.model.address import Locality, ServicePorts, Workload
 from peerd.model.routing import Health
 from peerd.routing.remote_endpoints import remote_ports, remote_uid, remote_workloads
-from peerd.routing.traffic_distribution import fill_locality, main_locality
+from peerd.routing.traffic_distribution import main_locality, pods_by_locality
 
 # An import, its WorkloadEntry, and whether requests pass the peer's routes. The whole PeerAssignment would
 # cause needless work, because its weight changes with every other peer.
@@ -76,10 +76,8 @@ class PeerGatewayEndpoints:
         elif is_switched and weight != entry.weight_if_healthy and self._has_returned(ctx, imported):
             weight = entry.weight_if_healthy  # the gateway is back, and the name only waits for its turn
         uid = self._uid(ctx, imported, key)
-        localities = [
-            fill_locality(capacity.locality, origin.locality) for capacity in imported.service.capacity
-        ]
-        locality = _common_locality(localities) if entry.keeps_locality else Locality()
+        places = pods_by_locality(imported)
+        locality = _common_locality([place for place, _ in places]) if entry.keeps_locality else Locality()
         workload = Workload(
             uid=uid,
             name=uid,
@@ -94,9 +92,7 @@ class PeerGatewayEndpoints:
         if not weight or spread is None:
             return {uid: workload} if weight else {}
         if entry.keeps_locality and not spread.keeps_zone:
-            locality = main_locality(
-                zip(localities, (pods.healthy for pods in imported.service.capacity), strict=True)
-            )
+            locality = main_locality(places)
         return {each.uid: each for each in _with_spread_endpoints(workload, spread, locality)}
 
     def _has_returned(self, ctx: Context, imported: Import) -> bool:
@@ -128,16 +124,8 @@ def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) 
         # A deletion overtakes a write that waits for its object's rate limit. If a reconnect last moved an
         # entry to the new subzone, Envoys would meanwhile return to the old one. So each has its own entry.
         uid = plain.uid + (group.suffix if has_fallback else suffix)
-        workloads.append(
-            replace(
-                plain,
-                uid=uid,
-                name=uid,
-                network=group.network,
-                locality=group.locality,
-                capacity=group.weight,
-            )
-        )
+        network, place, weight = group
+        workloads.append(replace(plain, uid=uid, name=uid, network=network, locality=place, capacity=weight))
     return workloads
 
 

@@ -17,8 +17,8 @@ from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.workloads.endpoints import pod_ports, ports_in
-from peerd.model.address import Port, Workload, WorkloadStatus
+from peerd.derive.workloads.endpoints import pod_ports, ports_in, ready_services_of
+from peerd.model.address import Port, Workload
 from peerd.model.record import Record
 
 # A release changes these labels. With them, its first new Pod could get all calls, or its new Pods none.
@@ -49,7 +49,7 @@ class PodSelectors:
         members = engine.derive_many("shapes behind named ports", shapes, self._by_service)
         self._shapes = engine.index("shapes of Pods by service", members, lambda key, _shape: key[:1])
         self._ready = engine.index(
-            "ready Pods behind named ports", given.workloads, _if_ready, wanted=self._named
+            "ready Pods behind named ports", given.workloads, ready_services_of, wanted=self._named
         )
         uneven = engine.derive("global names whose Pods differ in ports", named, self._if_uneven)
         self.table = engine.derive("selectors of entries with uneven Pods", uneven, self._selector)
@@ -103,10 +103,6 @@ class PodSelectors:
         )
         targets = max(sorted(counts), key=counts.__getitem__, default=())
         return PodSelector(selector, (served - served.intersection(*selected)) | misled, targets, needs_list)
-
-
-def _if_ready(_uid: str, workload: Workload) -> list[str]:
-    return [entry.service for entry in workload.services] if workload.status is WorkloadStatus.HEALTHY else []
 
 
 def _renumbered(kinds: Iterable[Iterable[Port]]) -> frozenset[int]:

@@ -5,23 +5,16 @@ gateways connect to that address with Istio's older mutual TLS. The peer's gatew
 its SNI. A waypoint would send plain text, so a hostname with a local waypoint has no such endpoints.
 """
 
-from collections.abc import Iterable
-
 from peerd.addon.routing.decision import IstiodRouting
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.problems import keyed
 from peerd.model.address import NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.istiod import IstiodProblem
-from peerd.routing.remote_endpoints import (
-    remote_ports,
-    remote_uid,
-    split,
-    weighted_localities,
-)
+from peerd.routing.remote_endpoints import remote_ports, remote_uid, split, weighted_localities
 from peerd.routing.traffic_distribution import fill_locality
 
 
@@ -33,7 +26,7 @@ class RemoteSidecars:
     """
 
     def __init__(
-        self, engine: Engine, given: GivenNames, routing: IstiodRouting, near: Collection[str, Total]
+        self, engine: Engine, given: GivenNames, routing: IstiodRouting, near: Collection[str, str]
     ) -> None:
         self._near = near
         self._mesh = given.mesh
@@ -42,7 +35,7 @@ class RemoteSidecars:
         self._routing = routing
         imports = given.global_services.imports
         self.table = engine.derive_many("remote sidecars", imports, self._sidecar_workloads)
-        peers = engine.aggregate("peers with sidecars", (imports,), _networks_with_sidecars)
+        peers = engine.distinct("peers with sidecars", (imports,), _networks_with_sidecars)
         self.diagnostics = engine.derive_many(
             "remote sidecars without an address", peers, self._check_gateway_ip
         )
@@ -52,14 +45,8 @@ class RemoteSidecars:
 
         Hostnames are left out, because istiod ignores an endpoint whose address is a hostname.
         """
-        destinations = [
-            each.address.destination for each in healthiest(self._gateways.for_calls(ctx, peer, network))
-        ]
-        return list(
-            dict.fromkeys(
-                destination.address for destination in destinations if isinstance(destination, NetworkAddress)
-            )
-        )
+        found = (to.address.destination for to in healthiest(self._gateways.for_calls(ctx, peer, network)))
+        return list(dict.fromkeys(to.address for to in found if isinstance(to, NetworkAddress)))
 
     def _candidate_hostnames(
         self, ctx: Context, key: tuple[str, str], imported: Import
@@ -84,13 +71,10 @@ class RemoteSidecars:
         """
         if not imported.service.sidecars or not imported.origin.sidecar_port:
             return {}
+        theirs, target = imported.service.ports, imported.origin.sidecar_port
         names = tuple(
             ServicePorts(
-                to.service,
-                tuple(
-                    Port(port.service_port, imported.origin.sidecar_port)
-                    for port in remote_ports(imported.service.ports, to.ports)
-                ),
+                to.service, tuple(Port(at.service_port, target) for at in remote_ports(theirs, to.ports))
             )
             for to in self._candidate_hostnames(ctx, key, imported)
             if not self._routing.has_waypoint(ctx, to.service)
@@ -107,15 +91,9 @@ class RemoteSidecars:
             if not addresses:
                 continue
             locality = fill_locality(capacity.locality, imported.origin.locality)
+            place = "sidecars", capacity.network, locality.region, locality.zone, locality.subzone
             for address, share in zip(addresses, split(weight, len(addresses), before), strict=True):
-                destination = (
-                    capacity.network,
-                    locality.region,
-                    locality.zone,
-                    locality.subzone,
-                    ip_text(address),
-                )
-                uid = remote_uid(imported, "\0".join(("sidecars", *destination)))
+                uid = remote_uid(imported, "\0".join((*place, ip_text(address))))
                 workloads[uid] = Workload(
                     uid=uid,
                     name=uid,
@@ -131,7 +109,7 @@ class RemoteSidecars:
         return {uid: workload for uid, workload in workloads.items() if workload.capacity}
 
     def _check_gateway_ip(
-        self, ctx: Context, peer: tuple[str, str, str], _total: Total
+        self, ctx: Context, _key: object, peer: tuple[str, str, str]
     ) -> dict[str, Diagnostic]:
         """Report a peer whose sidecars cannot be called, because its gateway has only a hostname."""
         gateway, cluster, network = peer
@@ -140,13 +118,7 @@ class RemoteSidecars:
         return keyed([IstiodProblem.SidecarsNeedGatewayIp(f"Gateway/{gateway}", "spec.addresses", cluster)])
 
 
-def _networks_with_sidecars(
-    _key: tuple[str, str], imported: Import
-) -> Iterable[tuple[tuple[str, str, str], int]]:
-    """Yield the link, the cluster and each network in which an import has sidecars, with the count 1.
-
-    Nothing is yielded if the peer's gateway has no port for sidecars.
-    """
-    if imported.origin.sidecar_port:
-        for network in sorted({capacity.network for capacity in imported.service.sidecars}):
-            yield (imported.origin.peer, imported.origin.cluster, network), 1
+def _networks_with_sidecars(to: Import) -> list[tuple[str, str, str]]:
+    """Return the link, the cluster and each network in which an import has sidecars, and a port for them."""
+    networks = {pods.network for pods in to.service.sidecars} if to.origin.sidecar_port else ()
+    return [(to.origin.peer, to.origin.cluster, network) for network in sorted(networks)]

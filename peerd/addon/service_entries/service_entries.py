@@ -61,10 +61,8 @@ class IstiodServiceEntries(GlobalServiceEntries):
         placement: EntryPlacement,
         served: tuple[EntryHost, ...],
     ) -> GeneratedServiceEntry:
-        entry, size = (
-            super()._service_entry(ctx, host, local, placement, served),
-            self._address_bytes(ctx, local),
-        )
+        entry = super()._service_entry(ctx, host, local, placement, served)
+        size = self._address_bytes(ctx, local)
         ports = entry.ports or self._ports(ctx, host.name, local)  # a closed name keeps its address
         if local and placement.selector and (pods := ctx.same(self.pod_selectors.table)):
             # Peers also call the Pods that the entry leaves out. ztunnel then needs the port's number.
@@ -148,16 +146,8 @@ class IstiodServiceEntries(GlobalServiceEntries):
         if visibility not in {"NAMESPACE", "NONE"}:
             return []
         callers = "nobody" if visibility == "NONE" else f"only namespace {entry.namespace}"
-        return [
-            IstiodProblem.GlobalNameHidden(
-                where,
-                "MeshConfig.serviceEntryVisibility",
-                callers,
-                entry.hosts[0],
-                visibility,
-                entry.namespace,
-            )
-        ]
+        facts = callers, entry.hosts[0], visibility, entry.namespace
+        return [IstiodProblem.GlobalNameHidden(where, "MeshConfig.serviceEntryVisibility", *facts)]
 
 
 def _proposed_address(host: str, size: int, ports: tuple[GeneratedPort, ...]) -> str:

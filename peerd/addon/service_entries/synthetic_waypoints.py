@@ -15,8 +15,9 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import synthetic_waypoint_name
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.problems import keyed
+from peerd.derive.workloads.endpoints import ready_services_of
 from peerd.model import keys
-from peerd.model.address import Workload, WorkloadStatus
+from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedServiceEntry, SyntheticWaypoint
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS, Gateway
@@ -48,10 +49,10 @@ class SyntheticWaypoints:
         self._routing, self._mixed = tables.routing, tables.mixed.table
         self._scope = IstiodScope(given)
         self._settings = given.settings
-        self._istio_gateways = engine.index(
-            "Istio's own east-west gateways", given.inputs.gateways, self._key_if_istio_gateway
+        self._istio_gateways = engine.distinct(
+            "Istio's own east-west gateways", (given.inputs.gateways,), self._key_if_istio_gateway
         )
-        self.near = engine.aggregate("names with peers on our network", (flat,), served_names)
+        self.near = names_served_by(engine, "names with peers on our network", flat)
         self.by_name = engine.derive_many(
             "synthetic waypoints of global names", entries, self._synthetic_waypoint
         )
@@ -60,8 +61,8 @@ class SyntheticWaypoints:
             "global names without a synthetic waypoint", entries, self._check_reachability
         )
 
-    def _key_if_istio_gateway(self, _key: str, gateway: Gateway) -> Iterable[str]:
-        """Return an index key if *gateway* is one of Istio's east-west gateways, in a trusted namespace."""
+    def _key_if_istio_gateway(self, gateway: Gateway) -> Iterable[str]:
+        """Return a key if *gateway* is one of Istio's east-west gateways, in a trusted namespace."""
         is_istio_gateway = gateway.spec.gateway_class_name == ISTIOS_EAST_WEST_CLASS
         return [ISTIOS_EAST_WEST_CLASS] if is_istio_gateway and not untrusted(gateway, self._settings) else []
 
@@ -71,9 +72,8 @@ class SyntheticWaypoints:
         That gateway ends all its open connections whenever a global Service, such as a synthetic waypoint,
         comes or goes. A Service whose owner asked for a global name gets its synthetic waypoint anyway.
         """
-        return bool(ctx.find(self._istio_gateways, ISTIOS_EAST_WEST_CLASS)) and not self._names.is_asked_for(
-            ctx, entry.service
-        )
+        runs = ctx.get(self._istio_gateways, ISTIOS_EAST_WEST_CLASS) is not None
+        return runs and not self._names.is_asked_for(ctx, entry.service)
 
     def has_no_local_endpoints(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
         """Return whether this cluster has no ready endpoint for the ServiceEntry's hostname."""
@@ -110,7 +110,8 @@ class SyntheticWaypoints:
         The causes are a namespace that istiod does not watch, no rule in `serviceScopeConfigs` that makes the
         synthetic waypoint global, and a running east-west gateway of Istio.
         """
-        namespace, name = _service_namespace(entry), ctx.get(self._names.names, entry.name_key)
+        # The entry itself may be in another namespace.
+        namespace, name = entry.service.partition("/")[0], ctx.get(self._names.names, entry.name_key)
         if name is None or not name.peers or ctx.get(self.near, entry.name_key) is not None:
             return {}
         where = f"Namespace/{namespace}"
@@ -130,11 +131,6 @@ def _keyed_by_object(_ctx: Context, _key: str, waypoint: SyntheticWaypoint) -> d
     return {f"Gateway/{waypoint.namespace}/{waypoint.name}": waypoint}
 
 
-def _service_namespace(entry: GeneratedServiceEntry) -> str:
-    """Return the namespace of the Service that *entry* stands for. The entry itself may be in another one."""
-    return entry.service.partition("/")[0]
-
-
-def served_names(_uid: str, workload: Workload) -> Iterable[tuple[str, int]]:
-    """Return the resource name of each service of *workload* with the count 1, if it is healthy."""
-    return [(each.service, 1) for each in workload.services if workload.status is WorkloadStatus.HEALTHY]
+def names_served_by(engine: Engine, name: str, workloads: Collection[str, Workload]) -> Collection[str, str]:
+    """Return the collection of the hostnames that have a ready one among the *workloads*."""
+    return engine.distinct(name, (workloads,), lambda workload: ready_services_of(None, workload))

@@ -16,6 +16,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import workload_entry_name
 from peerd.derive.objects.service_entries import PORT_PREFIX, EntrySelector
+from peerd.derive.workloads.endpoints import target_ports
 from peerd.model import keys
 from peerd.model.address import IPFamilies, Locality, Workload, WorkloadStatus, ip_text
 from peerd.model.bridge import Way
@@ -72,7 +73,7 @@ class RemoteWorkloadEntries:
             # Write no WorkloadEntry. It has no health field, so the unhealthy endpoint would get requests.
             return {}
         targets = [
-            (target, {port.service_port: port.target_port for port in entry.ports})
+            (target, target_ports(entry))
             for entry in workload.services
             if (target := ctx.get(selectors, entry.service)) is not None
         ]
@@ -113,7 +114,7 @@ class RemoteWorkloadEntries:
             labels=labels.freeze(entry_labels),
             address=ip_text(origin.ip_family.choose(workload.addresses)) if workload.addresses else "",
             weight=workload.weight,
-            locality=_locality_text(workload.locality),
+            locality=(workload.locality or Locality()).path.rstrip("/"),
             # In another namespace, the account's name would mean another account.
             service_account=account if namespace == workload.namespace else "",
             sidecar=workload.sidecar,
@@ -123,7 +124,7 @@ class RemoteWorkloadEntries:
         if workload.addresses:
             # istiod may have no name for this network. For Envoys, it looks up by network whether an address
             # takes HBONE, so without this label they would send plain text.
-            tunnel = {} if workload.sidecar else {"networking.istio.io/tunnel": "http"}
+            tunnel = {} if workload.sidecar else {keys.TUNNEL: "http"}
             entry = replace(entry, network="", labels=labels.freeze(entry_labels | tunnel))
         return {f"WorkloadEntry/{namespace}/{entry.name}": entry}
 
@@ -166,10 +167,3 @@ def _import_facts(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Im
         imported if imported.bridged else None,
         shared(frozenset({imported.main_port}) if imported.main_port else service.declared_ports),
     )
-
-
-def _locality_text(locality: Locality | None) -> str:
-    """Return *locality* as Istio's `region/zone/subzone` without empty parts at its end, or "" for None."""
-    if locality is None:
-        return ""
-    return f"{locality.region}/{locality.zone}/{locality.subzone}".rstrip("/")

@@ -14,6 +14,6 @@ another network, has the weight 3, and announces two Pods with `version=v1` and 
 Steps 3 and 4 wait until a route names one of the subsets. The gateway refuses callers whose egress policies
 forbid west (egress.py).
 
-Pods on our own network need no address, only their labels. status.py says why a subset lacks a peer.
-weights.py makes steering hold within each subset, and envoy_shares.py tells the status the result.
+Pods on our own network need no address, only their labels. reports/subsets.py says why a subset lacks a
+peer. weights.py makes steering hold within each subset, and envoy_shares.py tells the status the result.
 """

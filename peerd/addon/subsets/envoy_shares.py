@@ -27,7 +27,7 @@ from peerd.model.federation import count_healthy
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.problems.subsets import SubsetProblem
 from peerd.model.routing import Reason
-from peerd.routing.traffic_distribution import fill_locality, localities_of, main_locality
+from peerd.routing.traffic_distribution import localities_of, main_locality, pods_by_locality
 
 _TOLERANCE = 0.05  # of a cluster's share
 _NEGLIGIBLE = 0.005  # of all requests
@@ -216,8 +216,7 @@ class _Envoys:
             yield Endpoint(peer.cluster, place, weight, duplicates=duplicates)
             return
         imported = peer.facts.imported
-        capacity = imported.service.capacity if member.keeps_locality else ()
-        places = [(fill_locality(to.locality, imported.origin.locality), to.healthy) for to in capacity]
+        places = pods_by_locality(imported) if member.keeps_locality else []
         if not (peer.status.splitting_rule and places) or member.address:
             main = main_locality(places)
             if imported.service.may_serve_http or self._name.detects_outliers:

@@ -186,7 +186,7 @@ class SubsetObstacles:
             yield Obstacle(
                 f"{cause}, which would choose the version again, and announces no route to subsets",
                 "give the peer's waypoint a route to subsets with ready Pods, for this name and its ports."
-                " Its peerd must be newer than 0.9, and the name must be no alias",
+                " The name must be no alias",
                 # A route that skips our waypoint then fails either way.
                 allows_last_resort=not found.for_all and not self._plain_ingress_routes(),
             )

@@ -40,7 +40,7 @@ from peerd.derive.workloads.endpoints import by_service, takes_names
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.audience import Audience
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import FederatedService, PeerInfo, PeerView
+from peerd.model.federation import FederatedService, PeerInfo
 from peerd.model.gateway_config import (
     PAST_WAYPOINT,
     GatewayCluster,
@@ -95,7 +95,9 @@ class PastWaypoints:
         self._mixed = mixed  # the global names whose requests our waypoint may send on to peers
         self._info = given.info.table
         self._imports = engine.index("imports behind a waypoint", names.offers, _if_behind_waypoint)
-        self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
+        self._gateways = engine.derive(
+            "gateways of peers", given.inputs.views, lambda _c, _k, to: _gateway_of(to.info)
+        )
         self._our_hop = engine.derive("identity of our hop", hop, self._own_gateway)
         self._foreign = ForeignWaypoints(engine, names, exports)
         self._subsets = OwnSubsetWays(engine, given, exports)
@@ -332,10 +334,6 @@ def _by_effect(problem: Diagnostic, imports: list[Import]) -> Diagnostic:
         if all(to.has_own_pods and to.protection.spreads for to in concerned)
         else problem
     )
-
-
-def _gateway_of_peer(_ctx: Context, _link: str, view: PeerView) -> str | None:
-    return _gateway_of(view.info)
 
 
 def _gateway_of(info: PeerInfo | None) -> str | None:

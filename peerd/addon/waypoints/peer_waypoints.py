@@ -165,14 +165,9 @@ class PeerWaypoints:
         """
         if imported.is_direct:
             return False
-        told, ours = imported.service.protection, self._rules(ctx, info)
-        has_our_rule = ours is not None and ours.has_settings_of(told)
+        told, scoped = imported.service.protection, ctx.get(self._names.scoped, str(info.object))
+        has_our_rule = scoped and WaypointRules(ctx, self._names.traffic, scoped).has_settings_of(told)
         return not has_our_rule or not self._grants(ctx, info).isdisjoint(told.grants)
-
-    def _rules(self, ctx: Context, info: ServiceInfo) -> WaypointRules | None:
-        """Return the routes and DestinationRules at a local service's waypoint; None if it is not shared."""
-        scoped = ctx.get(self._names.scoped, str(info.object))
-        return None if scoped is None else WaypointRules(ctx, self._names.traffic, scoped)
 
     def _may_bypass(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
         """Return whether the local waypoint may bypass the peer's, and go straight to the Pods there."""
@@ -312,7 +307,7 @@ class PeerWaypoints:
             return keyed([WaypointProblem.IngressKeepsCallsHere(info.where, ATTACHED_FIELD)])
         policy = ctx.get(self._steering, info.key)
         objects = self._names.traffic.of(ctx, info, info.service.hostname)
-        if policy is not None and policy.binds_us and (policy.steering.weights or policy.steering.min_ready):
+        if policy is not None and policy.moves_our_calls:
             field = policy.steering.field
         elif any(rule.leaves_ready_pods or rule.detects_outliers for rule in objects):
             field = ATTACHED_FIELD

@@ -24,6 +24,7 @@ from peerd.model.address import (
     ServicePorts,
     TunnelProtocol,
     Workload,
+    WorkloadStatus,
 )
 from peerd.model.record import Record
 
@@ -81,6 +82,15 @@ def by_service(workload: Workload) -> dict[str, Workload]:
 
 def services_of(_key: object, workload: Workload) -> list[str]:
     return [entry.service for entry in workload.services]
+
+
+def ready_services_of(key: object, workload: Workload) -> list[str]:
+    return services_of(key, workload) if workload.status is WorkloadStatus.HEALTHY else []
+
+
+def target_ports(entry: ServicePorts) -> dict[int, int]:
+    """Return a workload's port for each port of the service."""
+    return {port.service_port: port.target_port for port in entry.ports}
 
 
 def ports_in(workload: Workload, service: str) -> frozenset[int]:

@@ -8,15 +8,13 @@ class SteeringProblem(Area):
 
     guide = "apps/steering.md"
 
-    SteeringSkipsSidecars = Warn[str, str](
-        "istiod cannot steer {callers} so: {text}",
+    SteeringSkipsSidecars = Warn[()](
+        "istiod cannot steer the calls to Pods with a sidecar in other clusters",
         "move these Pods to ambient mode",
-        means="istiod cannot steer the calls to Pods with a sidecar in other clusters",
     )
-    WeightsTooCoarse = Warn[str, str](
-        "istiod cannot steer {callers} so: {text}",
+    WeightsTooCoarse = Warn[()](
+        "the shares are more than 3 points off, because istiod gives each local Pod the weight 1",
         "run more Pods here, or choose shares that are multiples of one Pod's share",
-        means="the shares differ from the weights, because istiod gives each local Pod the weight 1",
     )
     WeightsAreRounded = Warn[str](
         "the weights do not hold exactly, because our Pods cannot get WorkloadEntries: {cause}",
@@ -43,8 +41,8 @@ class SteeringProblem(Area):
         " to other localities",
         "add these clusters' regions to localityLbSetting.distribute, or remove that setting",
     )
-    WeightsSharePods = Warn[str, str](
-        "istiod cannot steer {callers} so: {service}",
+    WeightsSharePods = Warn[str](
+        "Pods of other clusters also serve {service}, and istiod gives them one weight for both",
         "give each Service Pods of its own",
         means="two Services have Pods in common, so istiod cannot give them different weights",
     )
