@@ -128,7 +128,7 @@ def _apps(seed: int, services: int) -> Iterator[App]:
     in_largest = draw.uniform(0.2, 0.5)
     traits = ("global_name", "waypoint", "worker", "job", "policy", "network_policy", "strict")
     chances = {trait: draw.uniform(0.05, 0.4) for trait in traits} | {"shared": draw.uniform(0.6, 1)}
-    # The first selector of its kind in a namespace is tried on all Pods there. No edit is the first.
+    # The cluster's first policy of a kind turns on the tables that judge policies. No edit is that one.
     yield from (*EDITED, App(len(EDITED), policy=True, network_policy=True, strict=True))
     team = 1
     for number in range(len(EDITED) + 1, services):
@@ -173,13 +173,17 @@ def link(peer: int, pin: str = "", **annotations: str) -> Tree:
 
 @dataclass(frozen=True)
 class Edit:
-    """Objects as they are `before` and `after`. `reaches` names the modes in which peerd tells proxies."""
+    """Objects as they are `before` and `after`. `reaches` names the modes in which peerd tells proxies.
+
+    An edit that `warns` gives a problem to more Services in a larger namespace. These are its output.
+    """
 
     before: Sequence[Tree]
     after: Sequence[Tree]
     reaches: str = "standalone addon"
     in_peers: bool = False
     repeats: int = 7
+    warns: bool = False
 
 
 def edits(pins: Sequence[str]) -> dict[str, Edit]:
@@ -192,6 +196,12 @@ def edits(pins: Sequence[str]) -> dict[str, Edit]:
         unready = app.pod(0, ready=False)
         return [first, app.slice(first, *others)], [unready, app.slice(unready, *others)]
 
+    def by_new_keys(policy: Tree, field: str = "selector") -> list[Tree]:
+        """No other policy selects by a version."""
+        policy["spec"][field]["matchLabels"]["version"] = "v1"
+        return [policy]
+
+    cut = network_policy(plain.name, LARGEST, egress=[IN_CLUSTER])
     egress = network_policy(plain.name, LARGEST, egress=[IN_CLUSTER, to_ranges("127.20.0.0/16")])
     weights = plain.service({"peering.peerd.io/weights": f"c{OURS}=5,c0=1,c1=1"})
     entry = {"hosts": ["db.example.com"], "ports": [{"name": "tcp", "number": 5432}], "resolution": "DNS"}
@@ -209,6 +219,9 @@ def edits(pins: Sequence[str]) -> dict[str, Edit]:
         "peer-authentication": Edit([], [plain.authentication()], "standalone"),
         "ingress-network-policy": Edit([], [plain.ingress_rule()], ""),
         "egress-network-policy": Edit([], [egress], ""),
+        "authorization-by-new-keys": Edit([], by_new_keys(plain.authorization()), "standalone"),
+        "authentication-by-new-keys": Edit([], by_new_keys(plain.authentication()), "standalone"),
+        "network-policy-by-new-keys": Edit([], by_new_keys(plain.ingress_rule(), "podSelector"), ""),
         "route": Edit([], [routed.route()], ""),
         "destination-rule": Edit([], [routed.destination_rule()], ""),
         "service-entry": Edit([], [kube_object("ServiceEntry", "db", LARGEST, spec=entry)], "standalone"),
@@ -217,7 +230,9 @@ def edits(pins: Sequence[str]) -> dict[str, Edit]:
         "peers-last-pod": Edit(*readiness(single), in_peers=True),
         "peers-global-label": Edit([new.service()], [App(NEW, shared=False).service()], in_peers=True),
         "drained-link": Edit([link(0, pins[0])], [link(0, pins[0], **{"solo.io/draining-weight": "100"})]),
-        "new-link": Edit([], [link(len(pins) - 1, pins[-1])], repeats=2),  # the Secret's writes have a limit
+        "new-link": Edit([], [link(len(pins) - 1, pins[-1])], repeats=2),
+        # This is the last, because peerd goes on to write the statuses.
+        "egress-cut-from-peers": Edit([], [cut], "", repeats=4, warns=True),
     }
 
 

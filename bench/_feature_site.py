@@ -7,7 +7,7 @@ import json
 import os
 import subprocess
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Container, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
@@ -25,7 +25,8 @@ from bench._peers import PORT, address
 from bench._processes import Helper
 from bench._ztunnel import Ztunnel
 from peerd.model.mirror_secret import mirror_secret
-from peerd.operate.trees import Tree, key_of
+from peerd.operate.trees import Tree, conditions, key_of, label
+from peerd.status.conditions import SUCCEEDED
 from peerd.xds.core.messages import DeltaResponse
 from tests.support.apiserver import crds
 from tests.support.builders import drafts
@@ -43,13 +44,30 @@ _patiently = partial(until, seconds=PATIENCE, pause=0.5)
 
 @dataclass
 class Cluster:
-    """`heard` is when the proxies, or in mode addon istiod, last got something from peerd."""
+    """`heard` is when the proxies, or in mode addon istiod, last got something from peerd.
+
+    `mirrors` has the clusters in the Secret that istiod reads, and is None without an istiod.
+    """
 
     site: Site
     number: int
     kubelet: Kubelet
     links: list[Tree]
     heard: float = 0.0
+    mirrors: Container[str] | None = None
+
+    def has_links_of(self, edit: Edit) -> bool:
+        """Return whether peerd has finished with the link that an *edit* adds or removes, if any."""
+        if (
+            bool(edit.before) == bool(edit.after)
+            or (link := (*edit.before, *edit.after)[0])["kind"] != "Gateway"
+        ):
+            return True
+        has_mirror = self.mirrors is not None and label(link, "topology.istio.io/cluster") in self.mirrors
+        if not edit.after:
+            return not has_mirror
+        status = conditions(self.site.server.admin.get(link) or {}).get(SUCCEEDED, {}).get("status")
+        return status == "True" and (has_mirror or self.mirrors is None)
 
     def change(self, edit: Edit) -> None:
         admin = self.site.server.admin
@@ -83,7 +101,7 @@ class Cluster:
             async with background(self._as_istiod() if is_addon else _Ztunnel(peerd.plain, self).run()):
                 yield peerd
         admin.delete(kube_object("Secret", mirror_secret(""), SYSTEM))
-        self.heard = 0.0
+        self.heard, self.mirrors = 0.0, None
 
     async def settle(self, peerd: Running) -> None:
         """Wait until peerd has all imports, and has written all statuses."""
@@ -111,6 +129,7 @@ class Cluster:
             f"/api/v1/namespaces/{SYSTEM}/secrets?watch=true&fieldSelector=metadata.name={mirror_secret('')}"
         )
         readers: dict[str, list[asyncio.Task[None]]] = {}
+        self.mirrors = readers
         try:
             while True:  # the API server may end a watch
                 async with self.site.api.get(path, timeout=ClientTimeout(), read_bufsize=1 << 22) as answer:

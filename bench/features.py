@@ -18,7 +18,8 @@ import time
 from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
-from dataclasses import dataclass, replace
+from dataclasses import astuple, dataclass, replace
+from functools import partial
 from itertools import product, starmap
 from pathlib import Path
 from subprocess import PIPE, STDOUT
@@ -77,11 +78,15 @@ main(sys.argv[1:])"""
 
 @dataclass(frozen=True, order=True)
 class Cost:
-    """Seconds of CPU time and on the clock, and the peak memory of the command, or else of peerd."""
+    """Seconds of CPU time and on the clock, and the peak memory of the command, or else of peerd.
+
+    `output` has the KiB of a page, or the problems that an edit reports.
+    """
 
     cpu: float
     wall: float
     mib: float
+    output: float = math.nan
 
 
 class Stopwatch:
@@ -124,27 +129,31 @@ class Bench:
             for name, path in pages.items():
                 repeats = 1 if name == "debug-probe" else _READS  # a second dial would wait
                 yield name, _median([await self._page(web, path) for _ in range(repeats)])
-        for name, (line, proof) in _COMMANDS.items():
-            if self._mode == "addon" or name not in _ONLY_WITH_ISTIOD:
-                yield name, await self._command(line, proof)
-        for name, edit in edits.items():
-            yield f"edit-{name}", await self._there_and_back(name, edit)
+            for name, (line, proof) in _COMMANDS.items():
+                if self._mode == "addon" or name not in _ONLY_WITH_ISTIOD:
+                    yield name, await self._command(line, proof)
+            for name, edit in edits.items():
+                yield f"edit-{name}", await self._there_and_back(web, name, edit)
 
     async def _page(self, web: aiohttp.ClientSession, path: str) -> Cost:
         watch = Stopwatch(self._peerd)
-        await (await web.get(path)).read()
-        return watch.read()
+        body = await (await web.get(path)).read()
+        return replace(watch.read(), output=len(body) / 1024)
 
     async def _command(self, line: str, proof: str) -> Cost:
         watch = Stopwatch(self._peerd, self._rest)
         own = await _run_command(f"{line} --kubeconfig {self._ours.site.server.kubeconfig()}", proof)
         return Cost(own.cpu + watch.read().cpu, own.wall, own.mib)
 
-    async def _there_and_back(self, name: str, edit: shapes.Edit) -> Cost:
+    async def _there_and_back(self, web: aiohttp.ClientSession, name: str, edit: shapes.Edit) -> Cost:
         """Return the mean of an edit and its reversal. Probes add to some runs, so take the quartile."""
-        ways = (edit, replace(edit, before=edit.after, after=edit.before))
-        runs = [await self._edit(name, way) for way in ways * edit.repeats]
-        return _median([sorted(runs[first::2])[edit.repeats // 4] for first in (0, 1)])
+        ways, runs, problems = (edit, replace(edit, before=edit.after, after=edit.before)), [], []
+        for way in ways * edit.repeats:
+            runs.append(await self._edit(name, way))
+            if edit.warns:
+                problems.append(len(await (await web.get("/debug/diagnostics")).json()))
+        cost = _median([sorted(runs[first::2])[edit.repeats // 4] for first in (0, 1)])
+        return replace(cost, output=max(problems) - min(problems)) if problems else cost
 
     async def _edit(self, name: str, edit: shapes.Edit) -> Cost:
         """Make one edit. The time on the clock ends with peerd's last response, if the edit causes one."""
@@ -153,8 +162,13 @@ class Bench:
             self._peers.ask("change", put=edit.after, gone=[])
         else:
             self._ours.change(edit)
-        if is_sent:
-            await until(lambda: self._ours.heard, watch.began.__lt__, what=name, seconds=20, pause=0.005)
+        await until(partial(self._ours.has_links_of, edit), what=name, seconds=PATIENCE, pause=0.05)
+        try:
+            await until(lambda: not is_sent or self._ours.heard > watch.began, seconds=20, pause=0.005)
+        except AssertionError:
+            # A late response to an earlier edit can end a run too soon. Its reversal then changes nothing.
+            print(f"  edit-{name}: one run got no response, and counts as endless", flush=True)
+            return Cost(math.inf, math.inf, math.nan)
         await self._until_quiet()
         return replace(watch.read(), wall=self._ours.heard - watch.began if is_sent else math.nan)
 
@@ -186,9 +200,7 @@ async def _run_command(line: str, proof: str, checkout: Path = _HERE) -> Cost:
 
 
 def _median(costs: list[Cost]) -> Cost:
-    return Cost(
-        *(statistics.median(getattr(each, part) for each in costs) for part in ("cpu", "wall", "mib"))
-    )
+    return Cost(*map(statistics.median, zip(*map(astuple, costs), strict=True)))
 
 
 async def _measure(root: Path, seed: int, services: int, blocks: int) -> dict[str, Cost]:
@@ -233,15 +245,26 @@ async def _compare(figures: Figures, root: Path, seed: int, other: Path) -> None
 
 
 def _report(figures: Figures, usual: dict[str, Cost], large: dict[str, Cost]) -> None:
-    print(f"{'usual, large, ratio':40}{'CPU time, ms':>24}{'on the clock, ms':>24}{'peak memory, MiB':>24}")
+    headings = "CPU time, ms", "on the clock, ms", "peak memory, MiB", "KiB or problems"
+    print(f"{'usual, large, ratio':44}", *(f"{each:>24}" for each in headings), sep="")
     for name, few in usual.items():
-        many = large[name]
-        pairs = (1000 * few.cpu, 1000 * many.cpu), (1000 * few.wall, 1000 * many.wall), (few.mib, many.mib)
-        columns = (f"{one:9.1f}{other:9.1f}{other / one:6.1f}".replace("nan", "  -") for one, other in pairs)
-        print(f"{name:40}", *columns, sep="")
+        parts = zip((1000, 1000, 1, 1), astuple(few), astuple(large[name]), strict=True)
+        columns = (
+            f"{unit * one:9.1f}{unit * other:9.1f}{_ratio(one, other):6.1f}" for unit, one, other in parts
+        )
+        print(f"{name:44}", *(each.replace("nan", "  -") for each in columns), sep="")
     for name, few in usual.items():
-        bar, samples = EDIT_BAR if "-edit-" in name else READ_BAR, (few.cpu, large[name].cpu)
-        figures.figure(f"{name}-growth", samples[1] / samples[0], "x", at_most=bar, samples=samples)
+        many, bar = large[name], EDIT_BAR if "-edit-" in name else READ_BAR
+        growth, samples = _ratio(few.cpu, many.cpu), (few.cpu, many.cpu)
+        if bar == EDIT_BAR and not math.isnan(few.output):
+            figures.figure(f"{name}-growth", growth, "x", samples=samples)
+            name, growth = f"{name}-per-problem", growth / _ratio(few.output, many.output)  # noqa: PLW2901
+        figures.figure(f"{name}-growth", growth, "x", at_most=bar, samples=samples)
+
+
+def _ratio(usual: float, large: float) -> float:
+    """Return NaN, which misses each bar, if a figure is not positive or has no end."""
+    return large / usual if 0 < usual < math.inf and large > 0 else math.nan
 
 
 def main(seed: int = 1, services: int = 100) -> int:
