@@ -1,5 +1,6 @@
 """Labels that derivation reads, and an index that finds the objects whose selector matches given labels."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
@@ -72,11 +73,32 @@ V = TypeVar("V")
 Selection = tuple[str, Labels]
 
 
-class SelectorIndex(Generic[V]):
+# What a reader has asked: a namespace, whether more labels may come, and the label keys. The values follow.
+_Keys = tuple[str, bool, tuple[str, ...]]
+_Asked = tuple[Any, ...]
+
+
+class _SameKeys:
+    """The questions that have the same label keys. A key is indexed once a selector has named it."""
+
+    def __init__(self) -> None:
+        self.all: dict[_Asked, None] = {}
+        self.by_value: dict[int, dict[object, dict[_Asked, None]]] = {}  # by the key's place in a question
+
+    def having(self, place: int, value: str) -> Mapping[_Asked, None]:
+        if place not in self.by_value:
+            index = self.by_value[place] = {}
+            for asked in self.all:
+                index.setdefault(asked[place], {})[asked] = None
+        return self.by_value[place].get(value, {})
+
+
+class SelectorIndex(Collection[_Asked, None], Generic[V]):
     """Finds the records (Services, policies) that select the labels of a workload.
 
     A namespace may have thousands of workloads and selectors, but selectors use few different sets of label
-    keys. So the index does one look-up for each set of keys, with the workload's values for these keys.
+    keys. So `find` does one look-up for each set of keys. A reader depends only on its own question, and a
+    changed record finds the questions that it selects. So a new set of keys costs the other readers nothing.
     """
 
     def __init__(
@@ -86,36 +108,67 @@ class SelectorIndex(Generic[V]):
         sources: Sequence[Collection[Any, V]],
         selection: Callable[[V], Selection | None],
     ) -> None:
-        def selections(_key: Any, record: V) -> Iterable[Selection]:
-            selected = selection(record)
-            return () if selected is None else (selected,)
-
-        def key_sets(_key: Any, record: V) -> Iterable[tuple[tuple[str, tuple[str, ...]], int]]:
-            for namespace, selector in selections(_key, record):
-                yield (namespace, tuple(key for key, _ in selector)), 1
-
-        self._records = engine.index(name, sources, selections)
-        sums = engine.aggregate(f"{name}: keys", sources, key_sets)
-        used = engine.derive(f"{name}: used keys", sums, lambda _ctx, key, _total: key[1])
-        # The sets of keys are grouped by their last key, so `find` tries a set only if the workload has a
-        # label with that key.
-        self._key_sets = engine.index(
-            f"{name}: keys by the last", used, lambda key, keys: ((key[0], keys[-1] if keys else ""),)
-        )
-        # Most workloads of a namespace have the same keys, so they share these look-ups.
-        self._fitting = engine.memo(f"{name}: keys that fit", self._fit)
-
-    def _fit(self, ctx: Context, asked: tuple[str, ...]) -> tuple[tuple[str, ...], ...]:
-        """*asked* is a namespace, and the keys of a workload's labels."""
-        namespace, *own = asked
-        present = set(own)
-        key_sets = (keys for last in (*own, "") for keys in ctx.find(self._key_sets, (namespace, last)))
-        return tuple(filter(present.issuperset, key_sets))
+        self._records = engine.index(name, sources, lambda _key, record: filter(None, [selection(record)]))
+        super().__init__(engine, f"{name}: questions")
+        # By namespace and last key, so `find` tries a set only if the workload has a label with that key.
+        self._key_sets: dict[tuple[str, str], Counter[tuple[str, ...]]] = {}
+        self._questions: dict[str, dict[_Keys, _SameKeys]] = {}  # by namespace
+        self._records.listen(self._changed)
 
     def find(self, ctx: Context, namespace: str, labels: Mapping[str, str]) -> list[V]:
         """Return the records of *namespace* whose selector matches *labels*, in no particular order."""
+        self.depend(ctx, namespace, labels)
         return [
             record
-            for keys in ctx.ask(self._fitting, shared((namespace, *labels)))
-            for record in ctx.find(self._records, (namespace, tuple([(key, labels[key]) for key in keys])))
+            for last in (*labels, "")
+            for keys in sorted(self._key_sets.get((namespace, last), ()))
+            if all(key in labels for key in keys)
+            for record in self._records.values.get((namespace, tuple([(to, labels[to]) for to in keys])), ())
         ]
+
+    def depend(
+        self, ctx: Context, namespace: str, labels: Mapping[str, str], *, has_more: bool = False
+    ) -> None:
+        """Run the reader again for each change of a record that selects *labels*, or would with more."""
+        keys: _Keys = shared((namespace, has_more, tuple(labels)))
+        ctx.get(self, shared((keys, *labels.values())))
+
+    def now_watched(self, key: _Asked) -> None:
+        of_namespace = self._questions.setdefault(key[0][0], {})
+        same = of_namespace.get(key[0]) or of_namespace.setdefault(key[0], _SameKeys())
+        same.all[key] = None
+        for place, index in same.by_value.items():
+            index.setdefault(key[place], {})[key] = None
+
+    def unwatched(self, key: _Asked) -> None:
+        if self.watched(key):
+            return
+        namespace = key[0][0]
+        same = self._questions[namespace][key[0]]
+        del same.all[key]
+        for place, index in same.by_value.items():
+            _remove(index, key[place], key)
+        if not same.all:
+            _remove(self._questions, namespace, key[0])
+
+    def _changed(self, selection: Selection, old: object, new: object) -> None:
+        namespace, selector = selection
+        keys = tuple(key for key, _ in selector)
+        group = namespace, keys[-1] if keys else ""
+        counts = self._key_sets.setdefault(group, Counter())
+        counts[keys] += (new is not None) - (old is not None)
+        if not counts[keys]:
+            _remove(self._key_sets, group, keys)
+        for (_, has_more, own), same in self._questions.get(namespace, {}).items():
+            wanted = [same.having(own.index(key) + 1, value) for key, value in selector if key in own]
+            if has_more or len(wanted) == len(selector):
+                for asked in min(wanted, key=len, default=same.all):
+                    if all(asked in each for each in wanted):
+                        self._announce(asked, None, None)
+
+
+def _remove(groups: dict[Any, Any], group: object, member: object) -> None:
+    """Remove a *member* from its group, and the group with its last one."""
+    del groups[group][member]
+    if not groups[group]:
+        del groups[group]

@@ -72,6 +72,9 @@ class Groups:
         counts = engine.aggregate("keys of groups: sums", (self.table,), _keys)
         keys = engine.derive("keys of groups", counts, lambda _ctx, key, _total: key[1])
         self._keys = engine.index("keys of groups by namespace", keys, lambda key, _keys: (key[0],))
+        self._crowded = engine.filter(
+            "namespaces with too many keys", (self._keys,), lambda sets: len(sets) > COMPARED_SELECTORS.value
+        )
         self._sums = engine.aggregate("sums of groups with selectors", (self.table,), _sum)
 
     def _authorization(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> dict[str, Meaning]:
@@ -100,24 +103,24 @@ class Groups:
         wanted, room = dict(selector), COMPARED_SELECTORS.value
         groups: list[Group] = []
         for each in self._scope(ctx, namespace):
-            key_sets = ctx.find(self._keys, each)
-            if len(key_sets) > room:
+            if ctx.get(self._crowded, each):
                 hit(COMPARED_SELECTORS)
                 return None
-            for keys in key_sets:
-                for group in self._fitting(ctx, each, keys, wanted):
+            self._selecting.depend(ctx, each, wanted, has_more=True)  # this covers the look-ups below
+            for keys in self._keys.values.get(each, ()):
+                for group in self._fitting(each, keys, wanted):
                     if len(groups) == room or len(keys) > COMPARED_LABELS.value:
                         hit(COMPARED_SELECTORS if len(groups) == room else COMPARED_LABELS)
                         return None
                     groups.append(group)
         return groups
 
-    def _fitting(self, ctx: Context, namespace: str, keys: _Keys, wanted: dict[str, str]) -> Iterator[Group]:
+    def _fitting(self, namespace: str, keys: _Keys, wanted: dict[str, str]) -> Iterator[Group]:
         """Yield the groups with *keys* that need more labels than *wanted*, and contradict none."""
         common = tuple((key, wanted[key]) for key in keys if key in wanted)
         if len(common) == len(keys):
             return
-        lists = [ctx.find(self._by_keys, (namespace, keys, label)) for label in common or (None,)]
+        lists = [self._by_keys.values.get((namespace, keys, label), ()) for label in common or (None,)]
         yield from (group for group in min(lists, key=len) if set(common) <= set(group.place.selector))
 
     def digest_of_selectors(self, ctx: Context, namespace: str) -> Digest:

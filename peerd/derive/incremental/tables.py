@@ -43,9 +43,11 @@ class _Edge:
 
     def add(self, key: Any, watcher: Any) -> None:
         watchers = self.watchers.setdefault(key, watcher)
-        if type(watchers) is dict:
+        if watchers is watcher:
+            self.table.now_watched(key)
+        elif type(watchers) is dict:
             watchers[watcher] = None
-        elif watchers is not watcher and watchers != watcher:
+        elif watchers != watcher:
             self.watchers[key] = {watchers: None, watcher: None}
 
     def of(self, key: Any) -> dict[Any, None] | tuple[Any]:
@@ -164,6 +166,9 @@ class Collection(Generic[K, V]):
     def redo(self) -> None:
         """Mark every key dirty."""
         raise NotImplementedError
+
+    def now_watched(self, key: K) -> None:
+        """React when *key* gets its first watcher in one edge. Subclasses may override this."""
 
     def unwatched(self, key: K) -> None:
         """React when *key* loses its last watcher in one edge. Subclasses may override this."""

@@ -15,9 +15,11 @@ from peerd.model.address import ServicePorts, Workload
 from peerd.model.changes import ImportChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
+from tests.support.builders.attached import attached
 from tests.support.builders.kube_objects import GLOBAL
+from tests.support.builders.network_policies import network_policy
 from tests.support.rigs.addon import BY_RULE, IN_MESH, Addon
-from tests.support.rigs.clusters import namespace, node, pod, service
+from tests.support.rigs.clusters import namespace, node, pod, put, service
 from tests.support.rigs.routing import Mesh
 
 COSTS = {  # keys that the engine runs, and records that it stores
@@ -114,6 +116,30 @@ def test_one_more_object_costs_what_it_did(mode, what):
     east.apply(growing.changes(what, range(FEW, FEW + MORE)))
     runs, records = for_each(runs), for_each(stored(engine) - before)
     assert (sum(runs.values()), sum(records.values())) == COSTS[mode, what], f"{runs=}\n{records=}"
+
+
+def _policy(kind, labels):
+    if kind == "NetworkPolicy":
+        spec = {"podSelector": {"matchLabels": labels}, "policyTypes": ["Ingress"]}
+        return put(kind, network_policy("new") | {"spec": spec})
+    rule = {"mtls": {"mode": "STRICT"}} if kind == "PeerAuthentication" else {"rules": [{}]}
+    return put(kind, attached(kind, "new", "shop", selector={"matchLabels": labels}, **rule))
+
+
+@pytest.mark.parametrize("mode", ["standalone", "addon"])
+@pytest.mark.parametrize("kind", ["AuthorizationPolicy", "PeerAuthentication", "NetworkPolicy"])
+@pytest.mark.parametrize("labels", [{"app": "own0"}, {"app": "own0", "version": "v1"}])
+def test_the_first_policy_of_a_namespace_costs_only_what_it_selects(mode, kind, labels):
+    def cost(services):
+        growing = Growing(mode)
+        east, elsewhere = growing.east, put("NetworkPolicy", network_policy("other", "other", ingress=[]))
+        pods = [pod(f"own{n}", f"own{n}", f"10.1.0.{n + 1}", node="n") for n in range(services)]
+        east.apply([elsewhere, *growing.changes("shared Service", range(services)), *pods])
+        runs = count_runs(east.world.engine)
+        east.apply([_policy(kind, labels)])
+        return runs
+
+    assert cost(MORE) == cost(FEW)
 
 
 def test_the_pods_of_a_service_share_the_ports_that_they_export():
