@@ -29,6 +29,7 @@ from peerd.model.federation import (
     HostPort,
     Member,
     PeerInfo,
+    PeerState,
     RemotePeer,
     SharedView,
     Trust,
@@ -44,7 +45,6 @@ from peerd.peering.core.linking import Announced, allow_list
 from peerd.peering.core.members import CAPABILITY, VIEW_CAPABILITY
 from peerd.peering.core.messages import Hello
 from peerd.peering.core.reconnects import ReconnectCounts
-from peerd.peering.core.session import PeerState
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
 from peerd.peering.exports import ExportAnnouncer

@@ -3,8 +3,7 @@
 from fractions import Fraction
 
 from peerd.explain.caller import Caller
-from peerd.explain.conditions import details_of
-from peerd.explain.facts import dig
+from peerd.explain.facts import details_of, dig
 from peerd.explain.records import own_port
 from peerd.explain.steps import Result, Step, StepKind
 from peerd.explain.view import View

@@ -2,16 +2,13 @@
 
 from collections.abc import Iterator
 
-import msgspec
-
-from peerd.explain.facts import Objects, Tree, condition, dig
+from peerd.explain.facts import Objects, Tree, condition, details_of, dig
 from peerd.explain.view import View
 from peerd.model import forms
 from peerd.model.address import Scope, Service
 from peerd.model.generated import is_generated
 from peerd.model.keys import ENTRY_CLUSTERS
 from peerd.model.record import Record
-from peerd.model.service_details import DETAILS, ServiceDetails
 from peerd.status.service_conditions import NO_WAY, ROUTED
 
 
@@ -62,12 +59,3 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
     return Routed(
         f"{service.hostname} is exported by {', '.join(exporters)}", others=exporters, exporters=exporters
     )
-
-
-def details_of(service: Tree | None) -> ServiceDetails:
-    """Return what the status of a Service says."""
-    data = condition(service, DETAILS).get("message", "")
-    try:
-        return msgspec.json.decode(data, type=ServiceDetails)
-    except msgspec.DecodeError:
-        return ServiceDetails()

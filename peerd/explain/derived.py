@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import msgspec
 
 from peerd.derive.addresses import choose_allocation
-from peerd.explain.conditions import details_of, generated_entries
-from peerd.explain.facts import Call, Objects, Served, Tree, condition, dig
+from peerd.explain.conditions import generated_entries
+from peerd.explain.facts import Call, Objects, Served, Tree, condition, details_of, dig
 from peerd.explain.hostnames import service_of
 from peerd.explain.view import View
 from peerd.model.address import NetworkAddress, Port, Service, ServicePorts, Workload

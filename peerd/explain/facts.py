@@ -3,12 +3,15 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+import msgspec
+
 from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.model.routing import PathQuality
+from peerd.model.service_details import DETAILS, ServiceDetails
 
 Tree = Mapping[str, Any]
 """A Kubernetes object, as the API server returns it."""
@@ -138,3 +141,12 @@ def dig(tree: Tree | None, *path: str) -> Any:
 
 def condition(tree: Tree | None, kind: str) -> Tree:
     return next((each for each in dig(tree, "status", "conditions") or () if each["type"] == kind), {})
+
+
+def details_of(service: Tree | None) -> ServiceDetails:
+    """Return what the status of a Service says."""
+    data = condition(service, DETAILS).get("message", "")
+    try:
+        return msgspec.json.decode(data, type=ServiceDetails)
+    except msgspec.DecodeError:
+        return ServiceDetails()

@@ -11,16 +11,20 @@ import msgspec
 from peerd.derive.labels import Labels, freeze
 from peerd.derive.local.pod_facts import named_ports
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.network.ends import (
+from peerd.derive.network.openings import find_openings
+from peerd.derive.network.rules import (
     GATEWAY,
     OTHER_CLUSTERS,
+    Connection,
+    Drop,
+    End,
     connections_to_gateways,
+    find_drops,
     gateway_without_pods,
     peer_gateway,
     peer_pod,
+    ranges_of,
 )
-from peerd.derive.network.openings import find_openings
-from peerd.derive.network.rules import Connection, Drop, End, find_drops, ranges_of
 from peerd.explain import addon, waypoint
 from peerd.explain.caller import Caller
 from peerd.explain.clusters import takes_local_hop

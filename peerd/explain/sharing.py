@@ -4,8 +4,7 @@ from collections.abc import Iterable
 
 from peerd.derive.names.scope import Reach, read_reach
 from peerd.derive.names.sharing_advice import how_to_share, label_obstacle
-from peerd.explain.conditions import details_of
-from peerd.explain.facts import Tree, condition, dig
+from peerd.explain.facts import Tree, condition, details_of, dig
 from peerd.explain.view import View
 from peerd.model.address import Service
 from peerd.model.diagnostic import Diagnostic

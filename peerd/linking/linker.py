@@ -17,7 +17,7 @@ from peerd.model.address import parse_ip
 from peerd.model.audience import KnownCluster
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Freshness, HostPort, Member, PeerInfo, RemotePeer
+from peerd.model.federation import Freshness, HostPort, Member, PeerInfo, PeerState, RemotePeer
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import EXPIRE_AFTER
 from peerd.model.kube.meta import ObjectKey
@@ -25,7 +25,6 @@ from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 from peerd.peering.core.linking import Announced, Choice, CurrentLink, allow_list, choose_links
 from peerd.peering.core.members import CAPABILITY
-from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot, PeerTable
 from peerd.publish.link_manifests import automatic_link, link_name
 from peerd.transport.tasks import is_set_within, run_in_turns

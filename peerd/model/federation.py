@@ -548,3 +548,22 @@ class NetworkGateway(Record, frozen=True):
     def identity(self) -> SpiffeId:
         """The identity that ztunnels expect this gateway to have."""
         return SpiffeId(self.trust_domain or "cluster.local", self.namespace, self.service_account)
+
+
+class PeerState(StrEnum):
+    """The state of a dialled peer, as people see it."""
+
+    CONNECTING = "connecting"
+    """Not connected. Imports, if any, are fresh."""
+    SYNCING = "syncing"
+    """Connected. The first sync is not complete."""
+    LIVE = "live"
+    """Connected and in sync."""
+    STALE = "stale"
+    """Not connected, and no heartbeat for 45 s. The imports stay (D21)."""
+    EXPIRED = "expired"
+    """Disconnected for so long that the imports expired and were withdrawn."""
+    REFUSED = "refused"
+    """One side refuses the other, and the last error says why. The link still retries."""
+    SELF = "self"
+    """The Gateway leads to our own cluster, so it is not dialled."""

@@ -8,13 +8,12 @@ from typing import Any
 import msgspec
 
 from peerd.identity.rotation import Member
-from peerd.model.federation import Neighbour, SharedView, Trust
+from peerd.model.federation import Neighbour, PeerState, SharedView, Trust
 from peerd.model.identity import CallerKind
 from peerd.model.traffic import EncodedTotals
 from peerd.observe.debug import Snapshot, listed_domains, time_text
 from peerd.peering.core.members import VIEW_CAPABILITY
 from peerd.peering.core.resources import decode_view
-from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 
 _NOT_KNOWN = "an unknown cluster"  # if a link has never worked, the name of its cluster may be unknown

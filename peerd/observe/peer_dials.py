@@ -8,12 +8,11 @@ from peerd.derive.commit import Commit
 from peerd.kube.rate_limits import ObjectLimits
 from peerd.limits import PEER_ADDRESSES, PEER_PROBES, hit
 from peerd.model.clock import Clock
-from peerd.model.federation import NetworkGateway, RemotePeer
+from peerd.model.federation import NetworkGateway, PeerState, RemotePeer
 from peerd.model.identity import PeerRefusedError
 from peerd.model.kube.meta import ObjectKey
 from peerd.observe.debug import time_text
 from peerd.observe.http import Query, QueryError
-from peerd.peering.core.session import PeerState
 from peerd.peering.core.validation import check_certificate
 from peerd.peering.peers import PeerSnapshot, PeerTable
 from peerd.peering.targets import Resolve

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from functools import partial
 
 from peerd.kube.resources import GATEWAY
+from peerd.model.federation import PeerState
 from peerd.operate.control_plane import PageError, running_replicas
 from peerd.operate.errors import NotDoneError
 from peerd.operate.link import PlannedLink
@@ -11,7 +12,6 @@ from peerd.operate.links import problem_of
 from peerd.operate.pages import PEERS
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Pause, Step, Wait, delete
-from peerd.peering.core.session import PeerState
 
 _SETTLE_SECONDS = 5.0
 """The new link must still work after this time, in which each replica probes it."""

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Mapping
 import msgspec
 import structlog
 
-from peerd.model.federation import Freshness, HostPort, Member, RemotePeer
+from peerd.model.federation import Freshness, HostPort, Member, PeerState, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.importer import IMPORT_BATCH
-from peerd.peering.core.session import PeerEvent, PeerState
+from peerd.peering.core.session import PeerEvent
 from peerd.peering.link import LinkParts, PeerLink
 from peerd.transport.tasks import Slice, cancel_all
 

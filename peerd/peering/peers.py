@@ -4,12 +4,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 
 from peerd.model.clock import Clock
-from peerd.model.federation import RemotePeer
+from peerd.model.federation import PeerState, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.traffic import EncodedTotals
 from peerd.peering.core.importer import ImportCounts, Importer
-from peerd.peering.core.session import CONNECTED, PeerEvent, PeerState, PeerStatus, next_status
+from peerd.peering.core.session import CONNECTED, PeerEvent, PeerStatus, next_status
 from peerd.transport.base import PeerCertificate
 
 

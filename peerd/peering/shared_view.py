@@ -4,8 +4,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 
 from peerd.limits import VIEW_CHARACTERS, VIEW_NEIGHBOURS, hit
-from peerd.model.federation import Neighbour, SharedView
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import Neighbour, PeerState, SharedView
 from peerd.peering.peers import PeerSnapshot, PeerTable
 
 # Seconds between updates. A shorter pause would be costly, because each update goes to every peer.

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from math import inf
 
+from peerd.model.federation import PeerState
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
-from peerd.peering.core.session import PeerState
 from peerd.status.conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Condition
 from peerd.status.gateway_conditions import CONNECTION, PENDING, Path, PeerFacts
 

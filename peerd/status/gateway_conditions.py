@@ -8,7 +8,7 @@ from enum import Enum
 from typing import Any
 
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.federation import GatewayRecord
+from peerd.model.federation import GatewayRecord, PeerState
 from peerd.model.gateway_record import write_record
 from peerd.model.keys import DRAINING_WEIGHT
 from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
@@ -16,7 +16,6 @@ from peerd.model.problems.links import PeerProblem
 from peerd.model.problems.paths import PathProblem
 from peerd.model.record import Record
 from peerd.model.routing import LOSSY, WORKLOADS_UNREACHABLE, Affected
-from peerd.peering.core.session import PeerState
 from peerd.status.conditions import (
     ACCEPTED,
     CONNECTED,

@@ -8,9 +8,9 @@ from contextlib import AsyncExitStack
 import pytest
 
 from peerd.demo.hbone import Caller
+from peerd.model.federation import PeerState
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.observe import debug
-from peerd.peering.core.session import PeerState
 from peerd.transport.pipes import HboneError
 from peerd.transport.tunnels import RefusedError
 from tests.e2e.gateway_clusters import SIDECAR, clusters, revocation_list, tls

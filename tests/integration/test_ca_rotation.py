@@ -13,10 +13,10 @@ from cryptography import x509
 from peerd.identity import ca_create, ca_rotate, pem
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.certificate_messages import decode_certificate_response, encode_certificate_request
+from peerd.model.federation import PeerState
 from peerd.model.identity import CertificateRequest
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
-from peerd.peering.core.session import PeerState
 from peerd.transport.grpcaio import GrpcChannel
 from peerd.transport.http2 import split_address
 from peerd.transport.tls import client_context, peer_certificate, public_key_sha256

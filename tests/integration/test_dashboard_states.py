@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
 from peerd.model.changes import IstiodChange
+from peerd.model.federation import PeerState
 from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
 from peerd.model.routing import CallShare, ClusterShare, PathQuality, Reason
 from peerd.observe.page import pages
-from peerd.peering.core.session import PeerState
 from peerd.status.gateway_conditions import Path
 from tests.support.builders.page_facts import SHARED, Names
 from tests.support.rigs.dashboard import WEST, Dashboard

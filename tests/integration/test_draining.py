@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from tests.support.builders.manifests import own_gateway
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.reported import Reported

@@ -11,8 +11,8 @@ from cryptography import x509
 from peerd.identity import ca_create, ca_rotate, own_certificate
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.ca_watch import CaDirectory
+from peerd.model.federation import PeerState
 from peerd.model.resource import DELTA_METHOD, ROUTE
-from peerd.peering.core.session import PeerState
 from peerd.transport.address import split_address
 from peerd.transport.base import StreamClosed
 from peerd.transport.http2 import Http2Channel

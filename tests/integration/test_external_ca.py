@@ -11,9 +11,9 @@ from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.certificate_client import Applicant, CertificateError, ask_over_grpc, request
 from peerd.identity.own_certificate import server_certificate
 from peerd.limits import UNKNOWN_CA_S
+from peerd.model.federation import PeerState
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import ISSUER
-from peerd.peering.core.session import PeerState
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import cas, manifests
 from tests.support.builders.identities import START, material, new_root

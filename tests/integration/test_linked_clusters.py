@@ -10,9 +10,9 @@ from peerd import limits
 from peerd.gateway.envoy_routes import NOT_CHOSEN, ROUTE_NAME
 from peerd.identity import ca_create, ca_rotate
 from peerd.identity.ca_bundle import load_bundle
+from peerd.model.federation import PeerState
 from peerd.model.keys import CLUSTER, IMPORTERS, ISSUER, LINKED_FROM
 from peerd.model.resource import ROUTE
-from peerd.peering.core.session import PeerState
 from peerd.peering.renewals import linked_clusters
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import manifests

@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from tests.support.waiting import PATIENCE
 
 NAME = "shop/reviews.shop.mesh.internal"

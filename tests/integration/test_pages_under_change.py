@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from peerd.app import collector
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from tests.support.builders.manifests import own_gateway
 from tests.support.waiting import background
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from peerd.identity.ca_bundle import CaBundle
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from peerd.transport.tls import TlsMaterial, public_key_sha256
 from tests.support.builders import identities
 from tests.support.builders.identities import cluster_bundle, material, new_root

@@ -8,13 +8,12 @@ from structlog.testing import capture_logs
 
 from peerd.limits import PEER_ROUND_MS, PEER_SYNCS, hits
 from peerd.model.changes import ImportChange
-from peerd.model.federation import FederationScope, Freshness, RemotePeer
+from peerd.model.federation import FederationScope, Freshness, PeerState, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import DELTA_METHOD, FEDERATED_SERVICE
 from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.importer import IMPORT_BATCH
 from peerd.peering.core.messages import HEARTBEAT_METHOD, Hello, decode_heartbeat, encode_heartbeat
-from peerd.peering.core.session import PeerState
 from peerd.peering.persistence import ImportJournal
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request

@@ -7,11 +7,10 @@ import pytest
 
 from peerd.app.parts import SystemClock
 from peerd.model.changes import ImportChange
-from peerd.model.federation import Freshness
+from peerd.model.federation import Freshness, PeerState
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering import link as links
 from peerd.peering.core.heartbeat import HeartbeatRules
-from peerd.peering.core.session import PeerState
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.fault_proxy import FaultProxy, Faults
 from tests.support.rigs.peering import PeeringCluster, service

@@ -3,10 +3,9 @@
 import pytest
 
 from peerd.model.changes import ImportedWorkloadChange
-from peerd.model.federation import FederationScope
+from peerd.model.federation import FederationScope, PeerState
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS, ResourceChange
-from peerd.peering.core.session import PeerState
 from peerd.peering.persistence import ImportJournal
 from peerd.xds.core.address import encode_address
 from tests.support.builders.mesh_certs import Authority

@@ -5,7 +5,7 @@ at most 1 KiB of gRPC messages in each direction, whatever the number of service
 """
 
 from peerd.model.changes import ImportChange
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from tests.support.builders.mesh_certs import Authority
 from tests.support.rigs.peering import renamed, service
 

@@ -11,8 +11,8 @@ import pytest
 from peerd.identity import local_tokens
 from peerd.identity.ca_bundle import load_bundle
 from peerd.limits import PEER_PROBES, hits
+from peerd.model.federation import PeerState
 from peerd.observe import peer_dials
-from peerd.peering.core.session import PeerState
 from tests.support.builders.identities import material
 from tests.support.fakes.gateway_stand_in import gateway_of
 from tests.support.rigs.peerds import Cluster

@@ -13,9 +13,9 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from peerd.identity import ca_create, ca_rotate
 from peerd.identity.ca_bundle import load_bundle
 from peerd.limits import SUCCESSION_BYTES
+from peerd.model.federation import PeerState
 from peerd.model.keys import EXPORT_TO, IMPORTERS, ISSUER
 from peerd.peering.core.messages import Hello
-from peerd.peering.core.session import PeerState
 from peerd.peering.renewals.exchange import SUCCESSION_METHOD
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import Http2Channel

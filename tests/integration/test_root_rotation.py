@@ -15,8 +15,8 @@ from aiohttp import web
 from peerd.identity import ca_create, pem
 from peerd.identity.ca_bundle import CACERTS
 from peerd.identity.holders import Holders
+from peerd.model.federation import PeerState
 from peerd.observe.mesh import mesh
-from peerd.peering.core.session import PeerState
 from peerd.transport.tls import public_key_sha256
 from tests.support.apiserver import kubeconfig
 from tests.support.fakes.http_server import serving

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from peerd.identity import ca_create, pem
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from tests.support.builders import cas
 from tests.support.builders.identities import START
 from tests.support.builders.kube_objects import SYSTEM, kube_object, remote_gateway

@@ -8,7 +8,7 @@ import pytest
 from peerd.app.parts import Parts
 from peerd.app.peerd import Peerd
 from peerd.model.address import NetworkAddress, TunnelProtocol
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from peerd.sources.base import SourceError
 from peerd.sources.choose import choose
 from tests.support.rigs.peerds import received

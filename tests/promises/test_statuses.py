@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from peerd.derive.imports.health import link_health
-from peerd.explain.conditions import details_of
+from peerd.explain.facts import details_of
 from peerd.model.kube.gateway import Gateway
 from peerd.model.routing import Health, PathQuality
 from peerd.model.service_details import DETAILS

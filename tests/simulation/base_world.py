@@ -3,7 +3,7 @@
 import asyncio
 from random import Random
 
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from tests.simulation.guarantees import LIVENESS, NO_ERRORS, STATUS
 from tests.simulation.history import History, Violation
 from tests.simulation.network import Fabric

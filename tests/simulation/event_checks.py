@@ -1,8 +1,8 @@
 """Checks the peer table: each event really happened, and the displayed state matches the events."""
 
 from peerd.model.changes import PeerChange
-from peerd.model.federation import Freshness
-from peerd.peering.core.session import PeerEvent, PeerState
+from peerd.model.federation import Freshness, PeerState
+from peerd.peering.core.session import PeerEvent
 from tests.simulation.checks import Checks, forget, watch_calls
 from tests.simulation.guarantees import BOUNDED_STALENESS, ORIGIN, SLACK, STALE_AFTER, STATUS
 from tests.simulation.history import Violation

@@ -10,8 +10,7 @@ from random import Random
 
 import msgspec
 
-from peerd.model.federation import DataPlaneAddress, Member
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import DataPlaneAddress, Member, PeerState
 from tests.simulation.cluster import SimCluster
 from tests.simulation.guarantees import LIVENESS, MEMBERSHIP
 from tests.simulation.history import History, Violation

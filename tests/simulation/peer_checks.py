@@ -7,10 +7,10 @@ seconds.
 from itertools import product
 
 from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange
-from peerd.model.federation import Freshness
+from peerd.model.federation import Freshness, PeerState
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE
 from peerd.peering.core.messages import HEARTBEAT_METHOD, PeerProtocolError, decode_heartbeat
-from peerd.peering.core.session import PeerEvent, PeerState
+from peerd.peering.core.session import PeerEvent
 from tests.simulation.checks import Checks, forget, watch_calls
 from tests.simulation.guarantees import (
     BOUNDED_STALENESS,

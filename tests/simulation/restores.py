@@ -21,10 +21,10 @@ from peerd.identity.own_certificate import identity_certificate
 from peerd.identity.succession import extended
 from peerd.kube.client import KubeClient
 from peerd.model.audience import KnownCluster
+from peerd.model.federation import PeerState
 from peerd.model.keys import CLUSTER, IMPORTERS, ISSUER, NETWORK
 from peerd.operate.pins import plan_new_pin
 from peerd.operate.plan.executor import carry_out
-from peerd.peering.core.session import PeerState
 from peerd.peering.renewals import own_proof
 from peerd.transport.base import PeerCertificate
 from peerd.transport.tls import public_key_sha256

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
+from peerd.model.federation import PeerState
 from peerd.peering.core import linking
-from peerd.peering.core.session import PeerState
 from tests.simulation.history import Violation
 from tests.simulation.linked import Mesh, run_mesh
 from tests.simulation.seeds import make_ca

@@ -4,7 +4,7 @@ import pytest
 
 from peerd.derive.imports.candidates import select_addresses
 from peerd.limits import TOLD_GATEWAYS, TOLD_NODES
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState
 from tests.simulation.addon.oracle import sent_by
 from tests.simulation.addon.world import AddonWorld
 from tests.simulation.logs import watched_logs

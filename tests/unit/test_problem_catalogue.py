@@ -6,11 +6,11 @@ from typing import get_args
 
 import pytest
 
+from peerd.model.federation import PeerState
 from peerd.model.problems.catalogue import AREAS, PROBLEMS
 from peerd.observe.page import verdicts
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.links import peers
-from peerd.peering.core.session import PeerState
 from peerd.status.gateway_conditions import Path as Way
 from peerd.status.gateway_conditions import PeerFacts, _connected
 from tests.support.builders import page_facts

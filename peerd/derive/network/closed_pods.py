@@ -18,9 +18,18 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.network.ends import Ends, PeerEnds, gateway_without_pods
+from peerd.derive.network.ends import Ends, PeerEnds
 from peerd.derive.network.openings import find_openings
-from peerd.derive.network.rules import Direction, Drop, End, admits_all_pods, is_peer, is_port, selects
+from peerd.derive.network.rules import (
+    Direction,
+    Drop,
+    End,
+    admits_all_pods,
+    gateway_without_pods,
+    is_peer,
+    is_port,
+    selects,
+)
 from peerd.derive.policy.admission import reads_addresses
 from peerd.derive.policy.allowed_addresses import AllowedAddresses, allowed_blocks
 from peerd.derive.problems import keyed, some_of

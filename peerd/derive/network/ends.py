@@ -3,7 +3,7 @@
 Equal Pods are one end without addresses, so these tables do not change when a Pod comes or goes (D3).
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.gateway_addresses import hbone_port
@@ -13,18 +13,22 @@ from peerd.derive.labels import Labels, Selection, SelectorIndex, freeze
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts, PodShape
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.network.rules import Connection, Direction, Drop, End, find_drops, ranges_of, selects
+from peerd.derive.network.rules import (
+    GATEWAY,
+    Direction,
+    Drop,
+    End,
+    find_drops,
+    gateway_without_pods,
+    peer_gateway,
+    peer_pod,
+    ranges_of,
+    selects,
+)
 from peerd.model.address import NetworkAddress
-from peerd.model.hop import HOP_PORT
-from peerd.model.keys import GATEWAY_NAME
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.networking import NetworkPolicy
 from peerd.model.record import Record
-
-OTHER_CLUSTERS = End("other clusters")
-"""Load balancers and nodes change the source address, so it is never known."""
-
-GATEWAY = "the east-west gateway"
 
 
 class Group(Record, frozen=True, order=True):
@@ -41,30 +45,6 @@ class PeerEnds(Record, frozen=True):
 
     gateways: tuple[tuple[End, int], ...]
     pods: End | None
-
-
-def gateway_without_pods(namespace: str, name: str, namespace_labels: Labels | None = None) -> End:
-    """Return what is known of an east-west gateway whose Pods cannot be seen."""
-    return End(GATEWAY, namespace, ((GATEWAY_NAME, name),), namespace_labels, has_more_labels=True)
-
-
-def peer_gateway(cluster: str, address: bytes | None) -> End:
-    """Return the gateway of a peer. *address* is None if only a host name is known."""
-    return End(f"the gateway of {cluster}", ranges=ranges_of([address] if address else []))
-
-
-def peer_pod(cluster: str, addresses: Sequence[bytes] = ()) -> End:
-    """Return a Pod of a peer on our network."""
-    return End(f"the Pods of {cluster}", ranges=ranges_of(addresses), has_lasting_ranges=False)
-
-
-def connections_to_gateways(
-    caller: End, relays: Sequence[tuple[End, int]], gateways: Sequence[tuple[End, int]]
-) -> list[Connection]:
-    """Return the connections of a call to a peer's *gateways*. With the local hop, ours are the *relays*."""
-    sources = [relay for relay, _ in relays]
-    onward = [(source, *gateway) for source in sources or [caller] for gateway in gateways]
-    return [(caller, relay, HOP_PORT) for relay in sources] + onward
 
 
 class Ends:

@@ -11,9 +11,9 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.network.closed_pods import FIELD, ClosedPods
-from peerd.derive.network.ends import OTHER_CLUSTERS, Ends
+from peerd.derive.network.ends import Ends
 from peerd.derive.network.openings import find_openings
-from peerd.derive.network.rules import Drop, End
+from peerd.derive.network.rules import OTHER_CLUSTERS, Drop, End
 from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.exports import ReachProblem

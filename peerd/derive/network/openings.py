@@ -8,8 +8,7 @@ from typing import Any
 
 import msgspec
 
-from peerd.derive.network.ends import GATEWAY
-from peerd.derive.network.rules import NAMESPACE_NAME, Direction, Drop, End
+from peerd.derive.network.rules import GATEWAY, NAMESPACE_NAME, Direction, Drop, End
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import GATEWAY_NAME
 from peerd.model.printable import some

@@ -23,12 +23,12 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.network.closed_pods import FIELD
-from peerd.derive.network.ends import Ends, Group, connections_to_gateways, peer_pod
+from peerd.derive.network.ends import Ends, Group
 from peerd.derive.network.inbound import waypoint_pods
 from peerd.derive.network.naming_policies import NamingPolicies
 from peerd.derive.network.openings import Opening, find_openings
 from peerd.derive.network.peer_pods import PeerPodAddresses
-from peerd.derive.network.rules import Direction, Drop, End, restricts
+from peerd.derive.network.rules import Direction, Drop, End, connections_to_gateways, peer_pod, restricts
 from peerd.derive.problems import keyed
 from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.dangers import Danger, Proxies

@@ -11,6 +11,8 @@ from functools import lru_cache
 
 from peerd.derive.labels import Labels
 from peerd.derive.unknown_answers import all_of, any_of
+from peerd.model.hop import HOP_PORT
+from peerd.model.keys import GATEWAY_NAME
 from peerd.model.kube.meta import LabelRequirement, LabelSelector
 from peerd.model.kube.networking import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 from peerd.model.record import Record
@@ -186,3 +188,34 @@ def _holds(outer: str, inner: str) -> bool | None:
 def ranges_of(addresses: Sequence[bytes]) -> tuple[str, ...]:
     """Return each of *addresses* as a range, such as `10.0.0.1/32`."""
     return tuple(str(ipaddress.ip_network(address)) for address in addresses)
+
+
+OTHER_CLUSTERS = End("other clusters")
+"""Load balancers and nodes change the source address, so it is never known."""
+
+
+GATEWAY = "the east-west gateway"
+
+
+def gateway_without_pods(namespace: str, name: str, namespace_labels: Labels | None = None) -> End:
+    """Return what is known of an east-west gateway whose Pods cannot be seen."""
+    return End(GATEWAY, namespace, ((GATEWAY_NAME, name),), namespace_labels, has_more_labels=True)
+
+
+def peer_gateway(cluster: str, address: bytes | None) -> End:
+    """Return the gateway of a peer. *address* is None if only a host name is known."""
+    return End(f"the gateway of {cluster}", ranges=ranges_of([address] if address else []))
+
+
+def peer_pod(cluster: str, addresses: Sequence[bytes] = ()) -> End:
+    """Return a Pod of a peer on our network."""
+    return End(f"the Pods of {cluster}", ranges=ranges_of(addresses), has_lasting_ranges=False)
+
+
+def connections_to_gateways(
+    caller: End, relays: Sequence[tuple[End, int]], gateways: Sequence[tuple[End, int]]
+) -> list[Connection]:
+    """Return the connections of a call to a peer's *gateways*. With the local hop, ours are the *relays*."""
+    sources = [relay for relay, _ in relays]
+    onward = [(source, *gateway) for source in sources or [caller] for gateway in gateways]
+    return [(caller, relay, HOP_PORT) for relay in sources] + onward

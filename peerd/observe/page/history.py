@@ -12,13 +12,12 @@ from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.limits import CHANGE_NAMES, CHANGES, hit
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.federation import FederatedName, ServedName
+from peerd.model.federation import FederatedName, PeerState, ServedName
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.routing import USUAL, CallShare, ClusterShare, Effect, Reason
 from peerd.observe.page import verdicts
 from peerd.observe.page.verdicts import Paths, badge
-from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 from peerd.status.probe_noise import STANDING_BY
 from peerd.status.served_names import ServedNames

@@ -7,6 +7,7 @@ from itertools import chain
 from peerd import __version__
 from peerd.model.call_status import CallState
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.federation import PeerState
 from peerd.model.printable import some
 from peerd.observe.debug import Snapshot
 from peerd.observe.flows import Flow, State, mesh_traffic
@@ -20,7 +21,6 @@ from peerd.observe.page.own_cluster import cluster_verdicts, readiness
 from peerd.observe.page.table import Choice, Table, age, badges, draw, fact_list, reasons
 from peerd.observe.page.traffic_table import traffic_table
 from peerd.observe.traffic import MINUTES, Traffic
-from peerd.peering.core.session import PeerState
 
 _FEW = 3  # with more peers, the links between them and their numbers would cover the picture
 _VERBS = {CallState.LOSSY: "lose packets", CallState.SOME_FAIL: "fail in part", CallState.MOVED: "have moved"}

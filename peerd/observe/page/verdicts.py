@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from peerd.model.call_status import WORKS, CallState, CallStatus
 from peerd.model.diagnostic import Diagnostic, Level, note
-from peerd.model.federation import ServedName, ServingCluster
+from peerd.model.federation import PeerState, ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.printable import some
@@ -26,7 +26,6 @@ from peerd.observe.flows import Flow, State
 from peerd.observe.mesh import MeshCluster
 from peerd.observe.traffic import Traffic
 from peerd.observe.ztunnels import MissingZtunnel
-from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 from peerd.status.call_status import SEE_PROBLEM
 from peerd.status.gateway_conditions import Path, PathFacts, connection_problem, path_problem, with_affected

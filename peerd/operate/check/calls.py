@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from peerd.explain.conditions import details_of
+from peerd.explain.facts import details_of
 from peerd.model.call_status import CallState, CallStatus
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some

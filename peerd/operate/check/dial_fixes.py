@@ -8,12 +8,12 @@ import shlex
 from contextlib import suppress
 
 from peerd.model.balancers import hint_for_unreachable
+from peerd.model.federation import PeerState
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link
 from peerd.operate.pages import CONTROL_PLANE, DATA_PLANE, Dial
 from peerd.operate.trees import is_ready
-from peerd.peering.core.session import PeerState
 from peerd.transport.dial import Cause, DialStep
 
 _FIXES: dict[str, str] = {

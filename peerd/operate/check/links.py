@@ -8,6 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from peerd.model.diagnostic import Diagnostic, Level, note
+from peerd.model.federation import PeerState
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPIRE_AFTER, SERVICE_TYPE
 from peerd.model.printable import some
@@ -25,7 +26,6 @@ from peerd.operate.links import Link, problem_of
 from peerd.operate.pages import CONTROL_PLANE, DATA_PLANE, MESH, PEERS, MeshRow, PeerRow
 from peerd.operate.times import moment, seconds_of
 from peerd.operate.trees import Tree, annotation, conditions, key_of
-from peerd.peering.core.session import PeerState
 from peerd.status.conditions import ACCEPTED, CONNECTED, PROGRAMMED, SUCCEEDED
 from peerd.status.gateway_conditions import connection_problem
 

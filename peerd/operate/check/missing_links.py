@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from peerd.explain.conditions import details_of
+from peerd.explain.facts import details_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPORT_TO

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.scope import SHARING_LABEL
-from peerd.explain.conditions import details_of
+from peerd.explain.facts import details_of
 from peerd.model.diagnostic import Diagnostic, Level, note
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE
 from peerd.model.printable import some

@@ -7,8 +7,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from peerd.derive.labels import freeze
-from peerd.derive.network.ends import OTHER_CLUSTERS, gateway_without_pods
-from peerd.derive.network.rules import Direction, End, find_drops
+from peerd.derive.network.rules import OTHER_CLUSTERS, Direction, End, find_drops, gateway_without_pods
 from peerd.kube.base import FORBIDDEN, NOT_FOUND
 from peerd.kube.resources import CONFIG_MAP, NETWORK_POLICY, SECRET, Resource
 from peerd.model.key_values import split_list

@@ -6,6 +6,7 @@ from itertools import islice
 
 import msgspec
 
+from peerd.model.federation import PeerState
 from peerd.model.record import Record
 from peerd.model.resource import (
     ADDRESS,
@@ -125,25 +126,6 @@ class PeerSession:
         # An Envoy node id has four parts. Its address part is unused. The Hello carries all other details.
         name = f"{self._hello.pod or self._hello.instance}.{self._namespace}"
         return Node(f"peerd~0.0.0.0~{name}~{self._hello.cluster}")
-
-
-class PeerState(StrEnum):
-    """The state of a dialled peer, as people see it."""
-
-    CONNECTING = "connecting"
-    """Not connected. Imports, if any, are fresh."""
-    SYNCING = "syncing"
-    """Connected. The first sync is not complete."""
-    LIVE = "live"
-    """Connected and in sync."""
-    STALE = "stale"
-    """Not connected, and no heartbeat for 45 s. The imports stay (D21)."""
-    EXPIRED = "expired"
-    """Disconnected for so long that the imports expired and were withdrawn."""
-    REFUSED = "refused"
-    """One side refuses the other, and the last error says why. The link still retries."""
-    SELF = "self"
-    """The Gateway leads to our own cluster, so it is not dialled."""
 
 
 class PeerEvent(StrEnum):

@@ -9,8 +9,7 @@ from math import inf
 from typing import NamedTuple
 
 from peerd.derive.names.generated_names import SYNTHETIC_PREFIX
-from peerd.model.federation import count_healthy
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import PeerState, count_healthy
 from tests.simulation.addon.oracle import exported_pods, is_in_global_name, spans
 from tests.simulation.call_checks import LEFT_WITHIN, PODS_LEFT_WITHIN
 from tests.simulation.checks import Checks

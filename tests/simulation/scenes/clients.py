@@ -3,9 +3,9 @@
 from random import Random
 
 from peerd.limits import ACK_OVERDUE_S, WRITE_DEADLINE_S
+from peerd.model.federation import PeerState
 from peerd.model.resource import ADDRESS, AUTHORIZATION, FEDERATED_SERVICE, PEER_INFO
 from peerd.peering.core.messages import offer
-from peerd.peering.core.session import PeerState
 from peerd.transport.base import StatusCode
 from tests.simulation.bad_clients import BAD_CLIENTS, visit
 from tests.simulation.guarantees import LIMITS, LIVENESS, REFUSAL, STATUS

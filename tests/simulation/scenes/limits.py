@@ -11,9 +11,9 @@ from unittest import mock
 
 from peerd import limits
 from peerd.app import federation
+from peerd.model.federation import PeerState
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD, FEDERATED_SERVICE
 from peerd.peering import dialer
-from peerd.peering.core.session import PeerState
 from peerd.peering.persistence import LAG
 from peerd.transport.base import StatusCode
 from peerd.xds import window

@@ -1,7 +1,7 @@
 """Bugs that were reported in other projects, and that peerd must not have."""
 
+from peerd.model.federation import PeerState
 from peerd.model.resource import DELTA_METHOD
-from peerd.peering.core.session import PeerState
 from tests.simulation.scenarios import EXPIRY, cut, data_stream, dialled, has, mend, scenario, until
 from tests.simulation.truth import GLOBAL, LOCAL
 

@@ -1,7 +1,7 @@
 """Bugs in peerd that the simulation found. Each scenario says what was wrong."""
 
+from peerd.model.federation import PeerState
 from peerd.model.resource import ADDRESS
-from peerd.peering.core.session import PeerState
 from tests.simulation.faults import Chaos
 from tests.simulation.process_faults import change_version
 from tests.simulation.scenarios import (

@@ -7,11 +7,10 @@ disks.
 import msgspec
 
 from peerd.api.envoy.discovery_pb2 import DeltaDiscoveryResponse
-from peerd.model.federation import Freshness
+from peerd.model.federation import Freshness, PeerState
 from peerd.model.resource import ADDRESS, PEER_INFO, digest
 from peerd.peering.core.messages import Sync, SyncState, encode_sync
 from peerd.peering.core.resources import encode_peer_info
-from peerd.peering.core.session import PeerState
 from tests.simulation.cluster import IDENTITY
 from tests.simulation.guarantees import (
     BOUNDED_STALENESS,

@@ -3,14 +3,22 @@
 import msgspec
 
 from peerd.model.call_status import CallStatus
-from peerd.model.federation import Neighbour, PeerInfo, RemotePeer, ServedName, ServingCluster, SharedView
+from peerd.model.federation import (
+    Neighbour,
+    PeerInfo,
+    PeerState,
+    RemotePeer,
+    ServedName,
+    ServingCluster,
+    SharedView,
+)
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.observe.debug import CertificatesView, CertificateView, PublishingView, Snapshot, StreamView
 from peerd.peering.core.importer import ImportCounts
 from peerd.peering.core.resources import encode_view
-from peerd.peering.core.session import PeerState, PeerStatus
+from peerd.peering.core.session import PeerStatus
 from peerd.peering.peers import PeerSnapshot, PeerTraffic
 from peerd.status.gateway_conditions import Path
 from peerd.xds.connections import TypeView

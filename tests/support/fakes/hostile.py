@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
-from peerd.model.federation import FederatedService, PeerInfo
+from peerd.model.federation import FederatedService, PeerInfo, PeerState
 from peerd.model.resource import (
     ADDRESS,
     DELTA_METHOD,
@@ -16,7 +16,6 @@ from peerd.model.resource import (
 )
 from peerd.peering.core.messages import HEARTBEAT_METHOD, Sync, SyncState, encode_sync
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
-from peerd.peering.core.session import PeerState
 from peerd.transport.base import Stream
 from peerd.transport.http2 import Http2Server
 from peerd.transport.tls import FixedTls, TlsMaterial

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from peerd import __version__
 from peerd.identity.debug_access import DebugAccess
 from peerd.model.changes import IstiodChange, MirrorSyncChange
-from peerd.model.federation import Freshness
+from peerd.model.federation import Freshness, PeerState
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror_secret import MirrorsView, MirrorView
 from peerd.model.mode import RunMode
@@ -15,7 +15,6 @@ from peerd.model.routing import Health, Probed
 from peerd.observe.http import HttpServer
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
-from peerd.peering.core.session import PeerState
 from peerd.status.gateway_conditions import Path, PathFacts
 from tests.support.builders.page_facts import NOW, peer, snapshot, stream
 from tests.support.oracles.through_istiod import SAFE

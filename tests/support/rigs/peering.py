@@ -20,6 +20,7 @@ from peerd.model.federation import (
     FederatedService,
     Member,
     PeerInfo,
+    PeerState,
     RemotePeer,
 )
 from peerd.model.identity import parse_spiffe_id
@@ -29,7 +30,6 @@ from peerd.peering.access import PeerAuthorizer, PeerLocations
 from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.messages import Hello
-from peerd.peering.core.session import PeerState
 from peerd.peering.core.storage import ImportStorage
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer

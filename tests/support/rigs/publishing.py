@@ -8,10 +8,10 @@ from random import Random
 from peerd.app.publishing import Publishing
 from peerd.derive.commit import Commit
 from peerd.model.config import ServeConfig
-from peerd.model.federation import FederatedName, Freshness, RemotePeer
+from peerd.model.federation import FederatedName, Freshness, PeerState, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.importer import ImportCounts
-from peerd.peering.core.session import PeerState, PeerStatus
+from peerd.peering.core.session import PeerStatus
 from peerd.peering.peers import PeerSnapshot
 from peerd.sources.kubernetes import KubernetesSource
 from peerd.status.gateway_conditions import Path, PathFacts

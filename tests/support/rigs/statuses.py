@@ -6,14 +6,13 @@ import msgspec
 
 from peerd.kube.client import KubeClient
 from peerd.kube.writer import Writer
-from peerd.model.federation import FederatedName
+from peerd.model.federation import FederatedName, PeerState
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
-from peerd.peering.core.session import PeerState
 from peerd.publish.status_publisher import PEERD_CONDITIONS, StatusPublisher
 from peerd.status.gateway_conditions import Path, PathFacts, PeerFacts
 from peerd.status.service_conditions import TIMED_BY_REASON

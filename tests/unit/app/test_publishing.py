@@ -3,8 +3,7 @@
 import asyncio
 
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.federation import Freshness
-from peerd.peering.core.session import PeerState
+from peerd.model.federation import Freshness, PeerState
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.publishing import (
     GATEWAY,

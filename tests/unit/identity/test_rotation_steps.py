@@ -6,7 +6,7 @@ import pytest
 from peerd import limits
 from peerd.identity.rotation import Member, before_removal, before_signing, stages
 from peerd.model.diagnostic import Level
-from peerd.model.federation import ListedDomain, PeerInfo, Root, Trust
+from peerd.model.federation import ListedDomain, PeerInfo, PeerState, Root, Trust
 from peerd.model.steps import run_to_end
 from peerd.observe.debug import CertificatesView
 from peerd.observe.mesh import mesh_page
@@ -16,7 +16,6 @@ from peerd.observe.page.page import page
 from peerd.observe.page.table import Choice
 from peerd.operate.pages import MESH
 from peerd.operate.roots import members
-from peerd.peering.core.session import PeerState
 from tests.support.builders.page_facts import DAY, NAMES, NOW, certificate, peer, snapshot
 
 OLD = Root("a" * 64, "CN=old", NOW + 30 * DAY, "cluster.local", NOW - 300 * DAY)

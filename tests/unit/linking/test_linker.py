@@ -9,14 +9,13 @@ from structlog.testing import capture_logs
 
 from peerd.linking.linker import Linking
 from peerd.model.address import parse_ip
-from peerd.model.federation import DataPlaneAddress, Freshness, Member, PeerInfo
+from peerd.model.federation import DataPlaneAddress, Freshness, Member, PeerInfo, PeerState
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.steps import run_to_end
 from peerd.peering.core.linking import FIRST_ANSWER, Announced
 from peerd.peering.core.members import CAPABILITY
-from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerTraffic
 from peerd.publish.link_manifests import link_name, object_name
 from tests.support.builders.page_facts import peer

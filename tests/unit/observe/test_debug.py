@@ -4,7 +4,7 @@ import msgspec
 
 from peerd import __version__, limits
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.federation import DataPlaneAddress, PeerInfo, RemotePeer
+from peerd.model.federation import DataPlaneAddress, PeerInfo, PeerState, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT
@@ -20,7 +20,7 @@ from peerd.observe.debug import (
 )
 from peerd.observe.metrics import render_metrics
 from peerd.peering.core.importer import ImportCounts
-from peerd.peering.core.session import PeerState, PeerStatus
+from peerd.peering.core.session import PeerStatus
 from peerd.peering.peers import PeerSnapshot, PeerTraffic
 from peerd.status.gateway_conditions import Path
 from peerd.xds.connections import HistogramView, TypeView

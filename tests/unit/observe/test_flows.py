@@ -3,6 +3,7 @@
 import msgspec
 
 from peerd.limits import MESH_FLOWS
+from peerd.model.federation import PeerState
 from peerd.model.printable import json_lines
 from peerd.model.traffic import EncodedTotals, Pair, Totals
 from peerd.observe.flows import traffic_page
@@ -12,7 +13,6 @@ from peerd.observe.page.table import Choice
 from peerd.observe.traffic import Traffic
 from peerd.operate.pages import TRAFFIC
 from peerd.operate.proxy_status import flow_notes, flow_rows
-from peerd.peering.core.session import PeerState
 from peerd.peering.core.shared_traffic import encode_totals
 from tests.support.builders.page_facts import NAMES, NORTH, NOW, WEST, peer, shows, snapshot
 from tests.support.oracles.html_page import read_page

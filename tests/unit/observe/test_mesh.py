@@ -3,13 +3,12 @@
 import msgspec
 
 from peerd.model.diagnostic import Level
-from peerd.model.federation import Neighbour, SharedView
+from peerd.model.federation import Neighbour, PeerState, SharedView
 from peerd.observe.mesh import mesh, mesh_page
 from peerd.observe.page.frame import Facts
 from peerd.observe.page.page import page
 from peerd.observe.page.table import Choice
 from peerd.observe.page.verdicts import member
-from peerd.peering.core.session import PeerState
 from tests.support.builders.page_facts import NAMES, NOW, OWN, SHARED, WEST, peer, shows, snapshot
 
 

@@ -11,6 +11,7 @@ import pytest
 from peerd import limits
 from peerd.model.call_status import CallState
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.federation import PeerState
 from peerd.model.traffic import Pair
 from peerd.observe.page import frame, page, tables
 from peerd.observe.page.frame import Facts
@@ -18,7 +19,7 @@ from peerd.observe.page.script import SCRIPT
 from peerd.observe.page.style import CSS
 from peerd.observe.page.table import Choice, size
 from peerd.observe.traffic import Traffic
-from peerd.peering.core.session import PeerEvent, PeerState, PeerStatus, next_status
+from peerd.peering.core.session import PeerEvent, PeerStatus, next_status
 from peerd.status.gateway_conditions import Path
 from tests.support.builders.page_facts import DAY, HEALTHY, NAMES, NOW, Names, name, peer, snapshot, stream
 from tests.support.oracles.html_page import read_page

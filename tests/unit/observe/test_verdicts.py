@@ -8,14 +8,13 @@ import pytest
 
 from peerd.model.call_status import CallState
 from peerd.model.diagnostic import Level
-from peerd.model.federation import PeerInfo
+from peerd.model.federation import PeerInfo, PeerState
 from peerd.model.problems.checks import CHECKS_PAGE
 from peerd.model.resource import ADDRESS, DEBUG
 from peerd.model.traffic import Pair
 from peerd.observe.debug import CertificatesView, PublishingView
 from peerd.observe.mesh import mesh
 from peerd.observe.page import own_cluster, verdicts
-from peerd.peering.core.session import PeerState
 from peerd.status.gateway_conditions import Path
 from peerd.xds.connections import TypeView
 from tests.support.builders.page_facts import DAY, NOW, certificate, name, peer, snapshot, stream

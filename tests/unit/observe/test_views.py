@@ -7,12 +7,12 @@ import pytest
 
 from peerd import limits
 from peerd.derive.commit import Commit
+from peerd.model.federation import PeerState
 from peerd.model.mode import RunMode
 from peerd.model.routing import CallShare, ClusterShare, Reason
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
 from peerd.observe.page.verdicts import Paths
-from peerd.peering.core.session import PeerState
 from peerd.status.gateway_conditions import Path, PathFacts
 from tests.support.builders import kube_objects
 from tests.support.builders.page_facts import NOW, peer, snapshot, stream

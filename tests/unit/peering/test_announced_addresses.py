@@ -4,9 +4,8 @@ import msgspec
 import pytest
 
 from peerd.model.changes import GatewayHistoryChange
-from peerd.model.federation import Answers, DataPlaneAddress, GatewayHistory
+from peerd.model.federation import Answers, DataPlaneAddress, GatewayHistory, PeerState
 from peerd.peering import link
-from peerd.peering.core.session import PeerState
 from peerd.peering.targets import resolver_of_announced
 from peerd.transport.address import split_address
 from tests.support.rigs.peering import renamed, service

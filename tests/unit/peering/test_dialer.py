@@ -11,13 +11,13 @@ from structlog.testing import capture_logs
 from peerd.app.parts import SystemClock
 from peerd.limits import PEER_ADDRESSES, PEER_DIALS, hits
 from peerd.model.audience import Audience
-from peerd.model.federation import RemotePeer
+from peerd.model.federation import PeerState, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import FEDERATED_SERVICE
 from peerd.peering import link
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.messages import Hello
-from peerd.peering.core.session import PeerState, ResumeState
+from peerd.peering.core.session import ResumeState
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
 from peerd.peering.peers import PeerTable

@@ -7,12 +7,12 @@ import msgspec
 import pytest
 
 from peerd.model.changes import ImportChange
-from peerd.model.federation import Freshness
+from peerd.model.federation import Freshness, PeerState
 from peerd.model.resource import FEDERATED_SERVICE, PEER_INFO
 from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.messages import Hello
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
-from peerd.peering.core.session import PeerEvent, PeerState
+from peerd.peering.core.session import PeerEvent
 from peerd.peering.dialer import Dialer
 from peerd.peering.peers import PeerTable
 from tests.support.fakes.memory_transport import MemoryNetwork

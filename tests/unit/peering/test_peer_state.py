@@ -2,11 +2,11 @@
 
 import pytest
 
+from peerd.model.federation import PeerState
 from peerd.peering.core.session import (
     TRANSITIONS,
     ImpossibleTransitionError,
     PeerEvent,
-    PeerState,
     PeerStatus,
     next_status,
 )

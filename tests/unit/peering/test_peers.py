@@ -2,8 +2,9 @@
 
 import pytest
 
+from peerd.model.federation import PeerState
 from peerd.peering.core.importer import Importer
-from peerd.peering.core.session import PeerEvent, PeerState
+from peerd.peering.core.session import PeerEvent
 from peerd.peering.peers import PeerTable, PeerTraffic
 from tests.support.rigs.delta import FakeClock
 from tests.unit.peering.west import EAST, KEY, REMOTE

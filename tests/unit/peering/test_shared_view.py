@@ -5,9 +5,8 @@ import asyncio
 import msgspec
 
 from peerd.limits import VIEW_CHARACTERS, VIEW_NEIGHBOURS, hits
-from peerd.model.federation import SharedView
+from peerd.model.federation import PeerState, SharedView
 from peerd.peering.core.resources import decode_view, encode_view
-from peerd.peering.core.session import PeerState
 from peerd.peering.shared_view import share, view_of
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.builders.page_facts import peer

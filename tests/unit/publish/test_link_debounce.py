@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
+from peerd.model.federation import PeerState
 from peerd.model.kube.meta import ObjectKey
-from peerd.peering.core.session import PeerState
 from peerd.publish.link_debounce import LinkDebounce
 from peerd.status.conditions import CONNECTED, Condition
 from peerd.status.gateway_conditions import CONNECTION

@@ -5,10 +5,9 @@ import pytest
 
 from peerd.limits import FIRST_STATUS_S, STATUS_REWRITES
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord
+from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord, PeerState
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.routing import CallShare, ClusterShare, Effect, Reason
-from peerd.peering.core.session import PeerState
 from peerd.status.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
 from peerd.status.service_conditions import FEDERATED, REACHABLE, ROUTED
 from tests.support.rigs.statuses import KEY, NAME, WEST, StatusRig

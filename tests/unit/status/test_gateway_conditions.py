@@ -6,13 +6,12 @@ from pathlib import Path as FilePath
 import pytest
 
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.federation import ListedDomain, Trust
+from peerd.model.federation import ListedDomain, PeerState, Trust
 from peerd.model.kube.gateway import Gateway, GatewayAddressField, GatewayClass, GatewayClassSpec, GatewaySpec
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.trust_domains import Party, find_refusal
 from peerd.model.wording import renewal_takes_hours
 from peerd.operate.links import problem_of
-from peerd.peering.core.session import PeerState
 from peerd.status import gateway_conditions as gw
 from peerd.status.conditions import PROBLEM, conditions_tree, shorten, true
 from peerd.status.gateway_conditions import Path, PathFacts, PeerFacts
