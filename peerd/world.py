@@ -198,7 +198,7 @@ class World:
         policies = Policies(engine, given, given.hostnames.table, links=self.gateways.remote)
         outside = RemoteMachines(engine, given, info=info.table)
         endpoints = Endpoints(engine, given, policies=policies, outside=outside)
-        slices = Slices(engine, given)
+        slices = Slices(engine, given, policies)
         self.pods = Pods(engine, given, endpoints, slices)
         entries = WorkloadEntries(engine, given, endpoints)
         ownership = Ownership(

@@ -2,7 +2,7 @@
 
 Each such service gets one DENY policy for the target ports of its Pods. Its ALLOW policies become a rule that
 denies what none of them allows. As ALLOW policies of the Pods, they would add to the Pods' own, and close
-their other ports.
+their other ports. Only the selector finds those Pods, so the service loses all its other endpoints.
 """
 
 from collections import defaultdict
@@ -14,6 +14,7 @@ from msgspec.structs import asdict, replace
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels, SelectorIndex
+from peerd.derive.local.service_entries import PASSTHROUGH
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.policy.targets import GATEWAY, GATEWAY_CLASS, WAYPOINT_CLASS, Place, entry_target, places_of
 from peerd.derive.problems import keyed, some_of
@@ -27,7 +28,11 @@ from peerd.model.record import Record
 PREFIX = "targetRefs:"
 """The name of a service's policy begins with this. No object can have such a name."""
 
-_AT_PODS = "no waypoint enforces {}, so the ztunnels of the Pods do, whichever name or address is called"
+_AT_PODS = (
+    "no waypoint enforces {}, so the ztunnels of the selected Pods do, whichever name or address is called;"
+    " endpoints that no selector finds get no calls"
+)
+_API_SERVER = "Service/default/kubernetes"  # it judges its callers itself, and every controller needs it
 
 Converted = tuple[Authorization | None, tuple[Diagnostic, ...]]
 
@@ -69,7 +74,10 @@ class ServicePolicies:
             "sent policies of services", self.table, lambda _c, _k, to: {to.policy.resource_name: to.policy}
         )
         self.selecting = SelectorIndex(
-            engine, "policies of services", (self.table,), lambda to: (to.policy.namespace, to.selector)
+            engine,
+            "policies of services",
+            (self.table,),
+            lambda to: (to.policy.namespace, to.selector) if to.selector else None,
         )
         self.applied = engine.distinct("targets without a waypoint", (self.table,), lambda to: to.places)
         sources = engine.distinct("policies in place of a waypoint", (self.table,), lambda to: to.sources)
@@ -103,7 +111,7 @@ class ServicePolicies:
             yield Place(GATEWAY_CLASS, given.mesh.of(ctx).config.root_namespace, WAYPOINT_CLASS)
 
     def _of_service(self, ctx: Context, _key: str, info: ServiceInfo) -> ServicePolicy | None:
-        if info.service.has_waypoint or not info.selector:
+        if info.service.has_waypoint or not (info.selector or _can_close(info)):
             return None
         found = {place: ctx.find(self._by_place, place) for place in self._places(ctx, info)}
         policies = {to.policy.resource_name: to.policy for each in found.values() for to in each}
@@ -124,6 +132,12 @@ class ServicePolicies:
         policy = Authorization(name, info.object.namespace, scope, Action.DENY, rules)
         places = tuple(place for place, each in found.items() if each)
         return ServicePolicy(policy, info.selector, tuple(sorted(policies)), places, info.where)
+
+
+def _can_close(info: ServiceInfo) -> bool:
+    """Return whether calls end if the service has no endpoint, and whether they may."""
+    service = info.service
+    return bool(service.addresses) and service.load_balancing != PASSTHROUGH and info.where != _API_SERVER
 
 
 def _report(_ctx: Context, key: str, own: ServicePolicy) -> dict[str, Diagnostic]:

@@ -99,6 +99,8 @@ class Pods:
         info = ctx.get(self._endpoints.hostnames.table, f"{reference.namespace}/{host}")
         if reference.uid not in {"", pod.uid} or info is None or info.source != SERVICE:
             return ()
+        if self._endpoints.policies.in_place_of_waypoint(ctx, info.key):
+            return ()  # only the Pods that the selector finds enforce these policies
         entry = reference.ports or pod_ports(info, pod.shape.port_numbers())
         return self._endpoints.global_services.expand(ctx, (entry,))
 

@@ -8,6 +8,7 @@ from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname, valid_port
 from peerd.derive.local.slice_facts import SliceFacts
+from peerd.derive.policy.policies import Policies
 from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.address import NetworkMode, Port, ServicePorts, Workload, WorkloadStatus, WorkloadType
@@ -52,7 +53,8 @@ class Slices:
     are in `foreign`.
     """
 
-    def __init__(self, engine: Engine, given: GivenNames) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, policies: Policies) -> None:
+        self._policies = policies
         self._rights = given.rights
         self._cluster = given.settings.cluster_id
         self._domain = given.settings.domain
@@ -145,7 +147,7 @@ class Slices:
         workloads, so it is treated like a Pod on the host network.
         """
         info = self._service(ctx, slice_) if slice_.others else None
-        if info is None:
+        if info is None or self._policies.in_place_of_waypoint(ctx, info.key):  # nothing would enforce them
             return {}
         mesh = self._mesh.of(ctx)
         services = self._global_services.expand(ctx, (slice_ports(slice_, info),))

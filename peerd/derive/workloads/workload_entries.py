@@ -155,6 +155,7 @@ class WorkloadEntries:
             info
             for info in ctx.find(self._endpoints.hostnames.by_object, (SERVICE_ENTRY, key))
             if host in {"", info.service.hostname}
+            and not self._endpoints.policies.in_place_of_waypoint(ctx, info.key)  # nothing would enforce them
         ]
         entry = ctx.get(self._service_entries, key)
         if entry is None or not infos:

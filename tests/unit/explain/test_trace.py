@@ -268,7 +268,7 @@ def test_what_cannot_be_judged_is_named_and_not_guessed():
 
 @pytest.mark.parametrize(
     ("objects", "words"),
-    [([GUARDED], "does not exist"), ([REVIEWS, FOR_WAYPOINT], "so the ztunnels of the Pods do")],
+    [([GUARDED], "does not exist"), ([REVIEWS, FOR_WAYPOINT], "so the ztunnels of the selected Pods do")],
 )
 def test_a_missing_waypoint_is_a_warning(objects, words):
     explanation = in_west(server(), *objects).explain(NAME)

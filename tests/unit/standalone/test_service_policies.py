@@ -7,7 +7,7 @@ from peerd.limits import COMPARED_RULES
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import TO_CLASS, TO_ENTRY, TO_SERVICE, TO_WAYPOINT, waypoint
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
-from tests.support.rigs.clusters import Cluster, gone, pod, put_all, service, system
+from tests.support.rigs.clusters import Cluster, gone, pod, put, put_all, service, system
 from tests.support.rigs.compared import policy
 from tests.unit.derive.builders import GLOBAL, manifest
 
@@ -142,3 +142,51 @@ def test_with_an_istiod_the_rules_stay_as_istiod_writes_them():
 def test_allow_rules_over_the_limit_admit_nobody():
     names = [f"team-{n}" for n in range(COMPARED_RULES.value + 1)]
     assert refused(east(policy("p", *map(of, names), **TARGET)), callers=names) == {names[-1]}
+
+
+def by_hand(name="db", namespace="shop", *, is_pod=False, **spec):
+    """Return a Service without a selector, and its EndpointSlice."""
+    meta = {"name": name, "namespace": namespace}
+    endpoint = {"addresses": ["10.1.0.1" if is_pod else "203.0.113.7"]}
+    endpoint |= {"targetRef": {"kind": "Pod", "name": "reviews-1"}} if is_pod else {}
+    slice_ = {"addressType": "IPv4", "endpoints": [endpoint], "ports": [{"name": "http", "port": 8080}]}
+    return [
+        put("Service", {"metadata": meta, "spec": {"clusterIP": "10.96.0.77", "ports": [WEB], **spec}}),
+        put("EndpointSlice", {"metadata": meta | {"labels": {"kubernetes.io/service-name": name}}, **slice_}),
+    ]
+
+
+def outside(resolution, **spec):
+    spec |= {"hosts": ["db.shop.svc.cluster.local"], "ports": [{"number": 80, "name": "http"}]}
+    return [manifest("ServiceEntry", "db", spec | {"resolution": resolution, "addresses": ["192.0.2.7"]})]
+
+
+@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.ADDON])
+@pytest.mark.parametrize(
+    ("objects", "target"),
+    [
+        (by_hand(), TO_SERVICE),
+        (by_hand(is_pod=True), TO_SERVICE),
+        (by_hand(is_pod=True, selector={"app": "db"}), TO_SERVICE),
+        (outside("STATIC", endpoints=[{"address": "203.0.113.7"}]), TO_ENTRY),
+        (outside("DNS"), TO_ENTRY),
+    ],
+)
+def test_endpoints_that_would_not_enforce_a_policy_get_no_calls(objects, target, mode):
+    cluster, key = east(*objects, mode=mode), "shop/db.shop.svc.cluster.local"
+    cluster.apply([policy("p", of("friend"), targetRefs=[target | {"name": "db"}])])
+    assert bool(cluster.workloads_of(key)) is mode.has_istiod
+    assert ("PolicyMadeStricter" in cluster.codes("AuthorizationPolicy/shop/p")) is not mode.has_istiod
+    assert not refused(cluster)
+    cluster.apply([gone("AuthorizationPolicy", "shop", "p")])
+    assert cluster.workloads_of(key)
+
+
+@pytest.mark.parametrize(
+    ("name", "namespace", "spec"), [("kubernetes", "default", {}), ("db", "shop", {"clusterIP": "None"})]
+)
+def test_a_service_that_cannot_close_keeps_its_error(name, namespace, spec):
+    rule = policy("p", targetRefs=[TO_SERVICE | {"name": name}], namespace=namespace)
+    cluster = east(*by_hand(name, namespace, **spec), rule)
+    assert cluster.workloads_of(f"{namespace}/{name}.{namespace}.svc.cluster.local")
+    assert "PolicyWithoutProxy" in cluster.codes(f"AuthorizationPolicy/{namespace}/p")
