@@ -2,8 +2,7 @@
 
 from collections.abc import Iterable
 
-from peerd.derive.names.scope import Reach, read_reach
-from peerd.derive.names.sharing_advice import how_to_share, label_obstacle
+from peerd.derive.names.scope import Reach, how_to_share, label_obstacle, read_reach
 from peerd.explain.facts import Tree, condition, details_of, dig
 from peerd.explain.view import View
 from peerd.model.address import Service

@@ -16,6 +16,8 @@ import msgspec
 
 from peerd.model.record import Record
 
+ALL_PODS = "/api/v1/pods"
+PROTOBUF = "application/vnd.kubernetes.protobuf"
 UNAUTHORIZED = 401
 FORBIDDEN = 403
 NOT_FOUND = 404

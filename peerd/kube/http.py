@@ -16,10 +16,17 @@ from aiohttp.connector import Connection
 from peerd import __version__
 from peerd.files import read_file
 from peerd.kube.access import Access, from_kubeconfig, from_service_account
-from peerd.kube.base import FORBIDDEN, UNAUTHORIZED, ApiError, ApiUnreachableError, Response
+from peerd.kube.base import (
+    ALL_PODS,
+    FORBIDDEN,
+    PROTOBUF,
+    UNAUTHORIZED,
+    ApiError,
+    ApiUnreachableError,
+    Response,
+)
 from peerd.kube.kubeconfig import CredentialsError, choose_proxy, impersonation, read_kubeconfig
 from peerd.kube.login import log_in
-from peerd.kube.pod_events import ALL_PODS, PROTOBUF, read_status
 from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 from peerd.model.json_depth import shallow
 from peerd.transport.https import https_context
@@ -248,7 +255,7 @@ class HttpTransport:
             if response.content_type == "application/json":
                 answer = shallow(answer)
             elif response.content_type == PROTOBUF and response.status != 200:
-                answer = read_status(answer)
+                answer = _status_as_json(answer)
             return Response(response.status, answer, _retry_after(response))
 
     async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
@@ -258,7 +265,7 @@ class HttpTransport:
             split = _frames if response.content_type == PROTOBUF else _lines
             if response.status != 200:
                 body = await response.content.read(64 * 1024)
-                body = read_status(body) if split is _frames else body
+                body = _status_as_json(body) if split is _frames else body
                 raise ApiError(f"watch {path}", Response(response.status, body, _retry_after(response)))
             try:
                 async for events in split(response.content.iter_chunked(_PIECE_BYTES), path):
@@ -304,6 +311,12 @@ class HttpTransport:
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             reason = str(error) or type(error).__name__
             raise ApiUnreachableError(f"{self._credentials.host}: {reason}") from error
+
+
+def _status_as_json(protobuf: bytes) -> bytes:
+    from peerd.kube.pod_events import read_status  # noqa: PLC0415 (commands never ask for protobuf)
+
+    return read_status(protobuf)
 
 
 def _abort(response: aiohttp.ClientResponse) -> None:

@@ -18,8 +18,6 @@ from peerd.model.kube import core
 from peerd.model.kube.meta import ObjectKey, ObjectMeta, OwnerReference
 from peerd.model.record import shared
 
-ALL_PODS = "/api/v1/pods"
-PROTOBUF = "application/vnd.kubernetes.protobuf"
 _MAGIC = b"k8s\x00"
 _ADDED = b"\n\x05ADDED\x12"  # how the event of a new Pod begins: its type, then the tag of `object`
 _LONGEST_HEAD = 24  # bytes before `_MAGIC`

@@ -19,6 +19,7 @@ from collections.abc import Mapping
 from contextlib import aclosing
 
 from peerd.kube.base import (
+    ALL_PODS,
     EXPIRED,
     FORBIDDEN,
     NOT_FOUND,
@@ -36,7 +37,7 @@ from peerd.kube.messages import (
     read_page,
     version_number,
 )
-from peerd.kube.pod_events import ALL_PODS, is_protobuf, read_pod_event, read_pod_page
+from peerd.kube.pod_events import is_protobuf, read_pod_event, read_pod_page
 from peerd.kube.resources import CRD, Resource
 from peerd.kube.watched_server import WatchedServer
 from peerd.limits import LIST_PAGE_OBJECTS

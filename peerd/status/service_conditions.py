@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 import msgspec
 
 from peerd.derive.names.clusterset import DOMAIN
-from peerd.derive.names.sharing_advice import how_to_share
+from peerd.derive.names.scope import how_to_share
 from peerd.limits import STATUS_MESSAGE_CHARACTERS, STATUS_NAMES, hit
 from peerd.model import keys
 from peerd.model.bridge import Bridge

@@ -10,7 +10,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
-from peerd.derive.names.sharing_advice import how_to_share
+from peerd.derive.names.scope import how_to_share
 from peerd.model.keys import DISTRIBUTION
 from peerd.model.record import Record
 from peerd.routing.steering_policies import SteeringPolicy

@@ -12,8 +12,8 @@ from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
+from peerd.derive.names.scope import how_to_share
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.names.sharing_advice import how_to_share
 from peerd.derive.problems import keyed, some_of
 from peerd.model.bridge import Bridge, Callers
 from peerd.model.diagnostic import Diagnostic

@@ -2,10 +2,14 @@
 
 from collections.abc import Iterable, Mapping
 
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederationScope
 from peerd.model.key import Metadata
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE, TAKEOVER
+from peerd.model.kube.kinds import SERVICE
 from peerd.model.mesh import ScopeRule
+from peerd.model.problems.keys import LabelProblem
+from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
 
 
@@ -22,6 +26,15 @@ class Reach(Record, frozen=True):
 
 LOCAL_ONLY = Reach(opted_out=True)
 SHARING_LABEL = f"{ISTIO_GLOBAL}=true"  # the label that advice names for sharing a Service
+_OBSTACLES = {
+    LabelProblem.ScopeOverridesGlobalLabel.code,
+    LabelProblem.TakeoverOverridesGlobalLabel.code,
+    LabelProblem.GlobalLabelNotSelected.code,
+    NameProblem.ExternalNameNotGlobal.code,
+    NameProblem.NoTcpPort.code,
+    NameProblem.ResolutionNone.code,
+    NameProblem.SystemNamespaceNotShared.code,
+}
 
 
 def is_kept_local(service: Metadata) -> bool:
@@ -70,3 +83,15 @@ def is_global_by_rule(
         and rule.services_selector.matches(service)
         for rule in rules
     )
+
+
+def label_obstacle(problems: Iterable[Diagnostic]) -> Diagnostic | None:
+    """Return the one of a service's *problems* that keeps its sharing label from working."""
+    return min((problem for problem in problems if problem.code in _OBSTACLES), default=None)
+
+
+def how_to_share(problems: Iterable[Diagnostic], kind: str = SERVICE.name) -> str:
+    """Return the next step towards sharing a service. Its *problems* tell if it has the label already."""
+    if obstacle := label_obstacle(problems):
+        return obstacle.fix
+    return f"label it {SHARING_LABEL}" if kind == SERVICE.name else f"label it {SCOPE}=global"

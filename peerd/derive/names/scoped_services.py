@@ -18,9 +18,9 @@ from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.alias_templates import TemplateValues, make_aliases
 from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition, is_distribution
-from peerd.derive.names.scope import LOCAL_ONLY, Reach, is_global_by_rule, read_reach
+from peerd.derive.names.scope import LOCAL_ONLY, Reach, how_to_share, is_global_by_rule, read_reach
 from peerd.derive.names.segments import Segments
-from peerd.derive.names.sharing_advice import how_to_share, idle_namespace_labels, idle_service_labels
+from peerd.derive.names.sharing_advice import idle_namespace_labels, idle_service_labels
 from peerd.derive.names.takeover_rules import sharing_rules
 from peerd.derive.problems import keyed, name_of
 from peerd.model.address import NamespacedHostname, ip_text

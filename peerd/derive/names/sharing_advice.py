@@ -1,40 +1,17 @@
-"""Sharing labels that do nothing, and the next step towards sharing a service."""
+"""Sharing labels that do nothing."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from peerd.derive.local.mesh import NamespaceFacts
-from peerd.derive.local.services import SERVICE
 from peerd.derive.names.istiod_scope import matching_labels
-from peerd.derive.names.scope import SHARING_LABEL, Reach, is_global_by_rule
+from peerd.derive.names.scope import Reach, is_global_by_rule
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.key import KEYS, Metadata
 from peerd.model.keys import ISTIO_GLOBAL, SCOPE, TAKEOVER
 from peerd.model.mesh import ScopeRule
 from peerd.model.problems.keys import LabelProblem
-from peerd.model.problems.names import NameProblem
 
 _FIELD = KEYS[ISTIO_GLOBAL].field
-_OBSTACLES = {
-    LabelProblem.ScopeOverridesGlobalLabel.code,
-    LabelProblem.TakeoverOverridesGlobalLabel.code,
-    LabelProblem.GlobalLabelNotSelected.code,
-    NameProblem.ExternalNameNotGlobal.code,
-    NameProblem.NoTcpPort.code,
-    NameProblem.ResolutionNone.code,
-    NameProblem.SystemNamespaceNotShared.code,
-}
-
-
-def label_obstacle(problems: Iterable[Diagnostic]) -> Diagnostic | None:
-    """Return the one of a service's *problems* that keeps its sharing label from working."""
-    return min((problem for problem in problems if problem.code in _OBSTACLES), default=None)
-
-
-def how_to_share(problems: Iterable[Diagnostic], kind: str = SERVICE) -> str:
-    """Return the next step towards sharing a service. Its *problems* tell if it has the label already."""
-    if obstacle := label_obstacle(problems):
-        return obstacle.fix
-    return f"label it {SHARING_LABEL}" if kind == SERVICE else f"label it {SCOPE}=global"
 
 
 def idle_service_labels(

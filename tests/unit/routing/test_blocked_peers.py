@@ -111,7 +111,7 @@ def test_on_a_flat_network_a_peer_is_blocked_only_if_all_pods_of_the_service_are
 def test_a_fail_over_judges_no_policy_again():
     def work(*policies):
         mesh = mesh_of(ours(), *pods("east", 1), CLIENT, BACKUP, *policies)
-        mesh.east.world.transformations = 0
+        mesh.east.world.engine.runs = 0
         with patch("peerd.derive.network.ends.find_drops") as judge:
             mesh.probed("west", FAILING)
         return mesh.east.world.transformations, judge.call_count
