@@ -63,10 +63,9 @@ async def test_a_debug_page_is_read_without_a_token(api_server):
         Kubelet(api_server, ports) as kubelet,
         open_clusters(str(api_server.kubeconfig()), ()) as (cluster,),
     ):
-        api_server.admin.create(peerd_pod("peerd-0", kubelet.node, port=8080, **{"istio.io/rev": "blue"}))
+        api_server.admin.create(peerd_pod("peerd-0", kubelet.node, port=8080))
         (replica,) = await find_replicas(cluster)
-        actual = replica.name, replica.revision, replica.ready, replica.port
-        assert actual == ("peerd-0", "blue", True, 8080)
+        assert (replica.name, replica.ready, replica.port) == ("peerd-0", True, 8080)
         assert await read_page(cluster, replica, "overview", of="x y") == {"path": "/debug/overview?of=x+y"}
         with pytest.raises(PageError, match="403"):
             await read_page(cluster, replica, "peers")

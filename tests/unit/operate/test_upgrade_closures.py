@@ -21,7 +21,11 @@ def test_the_plan_lists_what_a_cluster_with_fewer_rules_would_close(monkeypatch)
     meshes = Meshes(monkeypatch)
     east, west = apart(meshes)
     succeed(meshes, JOIN)
-    rules, shown = 0, []
+    # The running peerd has closed these global names already.
+    shown = [
+        ClosedProblem.AddedNameClosed(f"Service/shop/{name}", "", *"ab") for name in ("reviews", "ported")
+    ]
+    rules = 0
 
     async def overview(cluster):
         return replace(await links.read_overview(cluster), closing_rules=rules)
