@@ -43,7 +43,7 @@ from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import Services
 from peerd.derive.local.waypoints import Waypoints
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.segments import Segments
 from peerd.derive.network.closed_pods import ClosedPods
 from peerd.derive.objects.service_imports import ServiceImports

@@ -6,7 +6,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.model.address import TunnelProtocol, Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.federation import SUSPECTS_CAPABILITY, UNREAD_CAPABILITY, Freshness, PeerView, count_healthy

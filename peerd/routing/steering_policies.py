@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.scope import how_to_share
 from peerd.derive.problems import keyed
 from peerd.model import keys

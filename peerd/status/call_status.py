@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.model.call_status import WORKS, CallState, CallStatus
 from peerd.model.dangers import Danger
 from peerd.model.federation import FederatedName

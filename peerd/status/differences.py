@@ -9,7 +9,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, contains
 from peerd.derive.local.pod_facts import PodShape
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.policy.normal_forms import Meaning, combine, unpack
 from peerd.derive.policy.targets import Place
 from peerd.model.differences import AppliedPolicy, Aspect, Comparison, PolicyDigests

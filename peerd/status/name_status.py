@@ -7,9 +7,9 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.obstacles import Obstacles
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.istiod_scope import IstiodScope
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.limits import STATUS_NAMES
 from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic

@@ -13,7 +13,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import SERVICE
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model import keys

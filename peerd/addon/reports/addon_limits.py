@@ -16,9 +16,9 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import LOCAL_NODE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import PREFER_REGION, GlobalName, global_load_balancing
 from peerd.derive.names.istiod_scope import IstiodScope
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scope import how_to_share, label_obstacle
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of

@@ -11,7 +11,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.bridge import Way

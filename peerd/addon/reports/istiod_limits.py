@@ -7,7 +7,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.istiod_flags import NEEDED_FLAGS
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic

@@ -8,8 +8,8 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE, ServiceInfo
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scope import how_to_share
 from peerd.model.keys import DISTRIBUTION
 from peerd.model.record import Record

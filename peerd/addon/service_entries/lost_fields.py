@@ -2,8 +2,8 @@
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.address import Workload

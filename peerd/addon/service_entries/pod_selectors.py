@@ -15,7 +15,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.workloads.endpoints import pod_ports, ports_in, ready_services_of
 from peerd.model.address import Port, Workload

@@ -2,7 +2,7 @@
 
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.mesh import Settings
 

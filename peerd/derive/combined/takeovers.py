@@ -15,9 +15,9 @@ from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names import scope
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import Definition, GlobalName
 from peerd.derive.names.istiod_scope import IstiodScope
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic

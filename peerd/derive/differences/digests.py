@@ -16,7 +16,7 @@ from peerd.derive.differences.pod_rules import PodPolicies
 from peerd.derive.exports.summaries import waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import Mtls, authentication_digest, combine, distinct, hash_of
 from peerd.derive.policy.targets import PODS, WAYPOINT_CLASS, Place, entry_target

@@ -14,7 +14,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.network.closed_pods import ClosedPods
 from peerd.derive.network.internet_rules import InternetRules
 from peerd.derive.network.rules import End

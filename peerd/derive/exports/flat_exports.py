@@ -6,7 +6,7 @@ from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.pod_groups import LocalPodGroups
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.address import ServicePorts, TunnelProtocol, Workload, WorkloadStatus
 from peerd.model.audience import ExportedWorkload, Visibility

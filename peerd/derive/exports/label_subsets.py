@@ -11,8 +11,8 @@ from peerd.derive.exports.named_subsets import NamedSubsets
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.policy.targets import host_targets
 from peerd.model import keys
 from peerd.model.kube.attached import Attached

@@ -22,8 +22,9 @@ from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import Definition
-from peerd.derive.names.per_pod_names import PerPodHostnames, is_per_pod_or_cluster
+from peerd.derive.names.per_pod_names import PerPodHostnames
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names

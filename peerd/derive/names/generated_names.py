@@ -113,3 +113,8 @@ def _with_hash(parts: list[str], exact: str) -> str:
 def _digest(text: str) -> str:
     # Peers choose names, so it must be impossible to find a second text with the same hash.
     return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def is_per_pod_or_cluster(name: str) -> bool:
+    """*name* is a service's name, with or without its namespace. The names of other services have no dots."""
+    return "." in name

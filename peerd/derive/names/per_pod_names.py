@@ -16,6 +16,7 @@ from peerd.derive.local.pod_facts import PodName, pod_uid
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.alias_templates import LONGEST_HOST, is_label
 from peerd.derive.names.clusterset import clusterset_host
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.scope import Reach
 from peerd.derive.names.scoped_services import ScopedService
@@ -37,11 +38,6 @@ _POD_LABEL = "statefulset.kubernetes.io/pod-name"
 def per_pod_name(service: str, cluster: str, hostname: str = "") -> str:
     """Return what stands before the namespace in the name of one cluster, or of a Pod in that cluster."""
     return f"{hostname}.{cluster}.{service}" if hostname else f"{cluster}.{service}"
-
-
-def is_per_pod_or_cluster(name: str) -> bool:
-    """*name* is a service's name, with or without its namespace. The names of other services have no dots."""
-    return "." in name
 
 
 def is_whole_export(scoped: ScopedService) -> bool:

@@ -8,7 +8,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.network.closed_pods import FIELD, ClosedPods
 from peerd.derive.network.ends import Ends

@@ -22,12 +22,12 @@ from peerd.derive.names.generated_names import (
     LOCAL,
     alias_label,
     alias_role,
+    is_per_pod_or_cluster,
     label_value,
     private_selector,
     service_entry_name,
 )
 from peerd.derive.names.global_names import GlobalName, target_port
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.derive.objects.placement import EntryPlacement, EntryPlacements
 from peerd.model import keys
 from peerd.model.federation import FederatedPort

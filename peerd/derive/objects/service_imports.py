@@ -4,8 +4,8 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE
 from peerd.derive.names.clusterset import clusterset_host
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
 from peerd.model.address import IPFamilies, ip_text
 from peerd.model.generated import GeneratedServiceImport
 from peerd.model.mesh import API_SERVER

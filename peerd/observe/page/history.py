@@ -8,7 +8,7 @@ from itertools import islice
 from msgspec.structs import replace
 
 from peerd.derive.commit import Commit
-from peerd.derive.names.per_pod_names import is_per_pod_or_cluster
+from peerd.derive.names.generated_names import is_per_pod_or_cluster
 from peerd.limits import CHANGE_NAMES, CHANGES, hit
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Level

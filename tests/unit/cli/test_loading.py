@@ -12,7 +12,15 @@ _PROGRAM = """import atexit, gc, sys
 from peerd.cli.main import main
 atexit.register(lambda: print(gc.isenabled(), *sys.modules))
 main()"""
-_RARELY_NEEDED = {"kubernetes_asyncio", "peerd.world", "peerd.operate.join.plans", "peerd.app", "grpc"}
+_RARELY_NEEDED = {
+    "grpc",
+    "kubernetes_asyncio",
+    "peerd.app",
+    "peerd.derive.given",
+    "peerd.operate.join.plans",
+    "peerd.peering.core.session",
+    "peerd.world",
+}
 
 
 @pytest.mark.parametrize("line", ["status", "check", "explain reviews --from client"])
@@ -24,3 +32,5 @@ def test_a_command_loads_neither_derivation_nor_join_nor_a_generated_client(line
     collects, *modules = done.stdout.splitlines()[-1].split()
     assert (done.returncode, collects) == (3, "True")
     assert not _RARELY_NEEDED.intersection(modules)
+    if "explain" not in line:  # it decodes what ztunnels get
+        assert "google.protobuf" not in modules
