@@ -9,7 +9,8 @@ from peerd.model.address import Scope, Service
 from peerd.model.generated import is_generated
 from peerd.model.keys import ENTRY_CLUSTERS
 from peerd.model.record import Record
-from peerd.status.service_conditions import NO_WAY, ROUTED
+from peerd.status.call_status import DROPPED_BY
+from peerd.status.service_conditions import CALLS_FAIL, NO_WAY, ROUTED
 
 
 class Routed(Record, frozen=True):
@@ -17,6 +18,7 @@ class Routed(Record, frozen=True):
 
     message: str = ""
     fault: bool = False  # they have no path that works
+    some_fail: bool = False
     here: bool = False
     others: tuple[str, ...] = ()
     exporters: tuple[str, ...] = ()  # all other clusters that have the name
@@ -48,6 +50,7 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
         return Routed(
             status["message"] + ("; the name prefers the caller's network" if stays else ""),
             fault=status["reason"] == NO_WAY,
+            some_fail=status["reason"] in {CALLS_FAIL, *DROPPED_BY.values()},
             here=details.called_here,
             others=() if stays else details.called,
             exporters=exporters or details.exporters,

@@ -334,7 +334,11 @@ class _Trace:
         if not others and not own:
             yield from self._nowhere(service, share, status.exporters)
             return
-        yield home.step(StepKind.CLUSTERS, Result.OK, status.message, share=share)
+        if status.some_fail:
+            text = f"it may be among the calls that fail: {status.message}"
+            yield home.step(StepKind.CLUSTERS, Result.UNKNOWN, text, share=share)
+        else:
+            yield home.step(StepKind.CLUSTERS, Result.OK, status.message, share=share)
         part = share / (len(others) + bool(own))
         if own:
             yield from self._arrive(home, caller, service, by_weight(own, part))

@@ -241,3 +241,11 @@ def test_a_peer_whose_waypoint_is_not_imported_is_the_verdict(contexts, develope
     mesh.clusters["east"].pull("west", mesh.clusters["west"])
     verdict = mesh.explain(ORDINARY, contexts=contexts, developer=developer).verdict
     assert "waypoint istio-system/wp, and the namespace istio-system is not imported" in verdict
+
+
+def test_without_access_to_peerd_a_call_is_not_said_to_work_while_routed_says_that_some_fail():
+    weights = {"peering.peerd.io/weights": "east=1,west=9"}
+    ours = service("reviews", BY_RULE, ports=[HTTP, {"name": "grpc", "port": 9000}], annotations=weights)
+    explanation = mesh_of([ours, OURS]).explain(f"{ORDINARY}:80", developer=True)
+    assert (explanation.decisive.result, explanation.fails) == ("unknown", False)
+    assert "lacks port 9000" in explanation.verdict

@@ -267,7 +267,9 @@ def test_without_peerd_the_address_of_a_peer_comes_from_its_link(cidr, expected)
     mesh = mesh_of([wall("Egress", {"to": [{"ipBlock": {"cidr": cidr}}]})])
     links = (kube_object("Gateway", "west", SYSTEM, spec=spec),)
     assert outcome(mesh.explain(NAME, developer=True, gateways=links)) == expected
-    assert outcome(mesh.explain(NAME, developer=True)) == "unknown gateway east"
+    steps = mesh.explain(NAME, developer=True).steps
+    doubts = [to.kind for to in steps if (to.result, to.cluster) == ("unknown", "east")]
+    assert doubts == ["clusters"] * ("suspect" in expected) + ["gateway"], "`Routed` knows of a sure drop"
 
 
 def fail_probes(mesh):
