@@ -4,7 +4,9 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from peerd.cli.main import main
 from peerd.demo import application
 from peerd.sources.manifests import parse
 
@@ -49,3 +51,9 @@ def test_the_wheel_carries_the_manifests():
     manifests = {path for path in (root / "peerd/demo/manifests").rglob("*") if path.is_file()}
     assert manifests
     assert manifests <= shipped
+
+
+def test_manifests_that_cannot_be_written_give_one_line(tmp_path):
+    (tmp_path / "file").touch()
+    result = CliRunner().invoke(main, ["demo", "--manifests", str(tmp_path / "file" / "clusters")])
+    assert (result.exit_code, "clusters: cannot be written: Not a directory" in result.stderr) == (2, True)
