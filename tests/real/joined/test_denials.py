@@ -71,7 +71,7 @@ def test_a_deny_holds_although_a_route_leads_to_another_service(both):
     with west.applied(deny), applied_in(both, route, *services):
         expect_only_admin_denied(west, "reviews")
         print(shop.in_status(west, "reviews", r".*reviews-v1.*give both waypoints the same policies.*")[0])
-        shop.in_status(east, "reviews-v1", "give both waypoints the same policies")
+        shop.in_status(east, "reviews-v1", "RouteSkipsPeerPolicy")
         assert_admin_is_refused(east, "reviews")
         assert_gap_can_be_accepted(east, west, "reviews")
         with east.applied(deny):
