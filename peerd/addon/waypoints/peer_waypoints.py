@@ -70,6 +70,7 @@ class PeerWaypoints:
                 "waypoints without a failover waypoint", self._guarded, self._check_failover_waypoints
             ),
             engine.derive_many("waypoints that do not spread", names.scoped, self._check_spreading),
+            engine.derive_many("aliases that peers refuse", names.scoped, self._check_aliases),
             engine.derive_many("sessions that are not sticky", names.scoped, self._check_sessions),
             engine.derive_many("ingress routes of other teams", names.scoped, self._check_ingresses),
         )
@@ -262,6 +263,21 @@ class PeerWaypoints:
             return {}  # the callers of a headless Service dial its Pods
         waypoints = self._exports.services_of_waypoints(ctx, info)
         return {(waypoint, key): info for waypoint in waypoints if ctx.get(self._names.names, waypoint)}
+
+    def _check_aliases(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """Return a warning if peers have our policies, and these refuse our waypoint as a caller."""
+        info = scoped.info
+        imports = self._names.offers_of(ctx, info.key) if scoped.waypoint and scoped.aliases else ()
+        entered = [to for to in imports if to.aliases and to.service.waypoint and to.pairing.is_equal]
+        waypoints = self._exports.waypoint_identities(ctx, info) if entered else ()
+        if not any(self._names.protections.refuses_waypoint(ctx, info, each) for each in waypoints):
+            return {}
+        policy = f"a policy in {some_of(to.origin.cluster for to in entered)}"
+        path = f"the caller behind our waypoint and the alias {entered[0].aliases[0]}"
+        fix = "call the Service by its ordinary or global name"
+        return keyed(
+            [WaypointProblem.RuleRefusesPeers(info.where, ATTACHED_FIELD, policy, path, fix)], "alias"
+        )
 
     def _check_sessions(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Return a warning if a Service has sticky sessions that would break in some peers."""

@@ -129,6 +129,21 @@ def test_an_owner_without_a_waypoint_or_a_route_announces_its_refusal_too():
     assert for_envoys(east, ORDINARY)
 
 
+@pytest.mark.parametrize(
+    ("objects", "is_refused"),
+    [
+        ([EXPORT, policy(TO_WAYPOINT, action="ALLOW", source={"namespaces": ["web"]})], True),
+        ([policy(TO_WAYPOINT, action="ALLOW", source={"namespaces": ["web"]})], False),
+        ([EXPORT, ONLY_SHOP], False),
+        ([EXPORT, policy(TO_WAYPOINT)], False),
+    ],
+    ids=["an alias", "no alias", "the waypoint is admitted", "a rule for paths"],
+)
+def test_a_peers_waypoint_that_refuses_requests_by_an_alias_is_reported(objects, is_refused):
+    east, _ = linked(objects, objects)
+    assert any(ALIAS in each.message for each in east.problems(SERVICE)) is is_refused
+
+
 def test_a_route_to_an_alias_is_refused_under_that_alias():
     unbound = service("reviews", GLOBAL, ports=[HTTP])
     east, west = linked([*lab(), route_of_lab(ALIAS), EXPORT, unbound, UNREADY], [ONLY_SHOP, EXPORT])
