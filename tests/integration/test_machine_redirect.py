@@ -50,3 +50,22 @@ def test_only_connections_to_the_machine_itself_go_through_ztunnel(networks, tmp
     for address, count in (("198.51.100.1", 0), ("203.0.113.5", 1)):
         subprocess.run([*neighbour, "python3", "-c", CONNECT, address], check=True)
         assert redirected() == count
+
+
+def test_the_applications_ports_stay_closed_until_the_machine_leaves_the_mesh(networks, tmp_path):
+    machine, scripts = ["ip", "netns", "exec", networks[0]], Scripts(tmp_path, ports=(8080,))
+    scripts.tool("curl", "exit 0")
+    on_stop = (scripts.folder / "ztunnel.service").read_text().partition("ExecStopPost=")[2].split()[2]
+
+    def chains_after(word, is_enabled=True):
+        scripts.tool("systemctl", f"exit {int(not is_enabled)}")
+        done = scripts.run("redirect", word, within=machine)
+        assert done.returncode == 0, done.stderr
+        rules = subprocess.check_output([*machine, "iptables", "-t", "nat", "-S"], text=True).splitlines()
+        return [rule.split()[-1] for rule in rules if "-j ZTUNNEL" in rule]
+
+    for word, is_enabled in ((on_stop, False), ("off", True)):
+        assert chains_after("on") == ["ZTUNNEL_IN", "ZTUNNEL_OUT"]
+        assert chains_after(on_stop) == ["ZTUNNEL_IN"]
+        assert chains_after("on") == ["ZTUNNEL_IN", "ZTUNNEL_OUT"]
+        assert chains_after(word, is_enabled) == []

@@ -119,7 +119,7 @@ After=network-online.target
 EnvironmentFile={PLACE}/ztunnel.env
 ExecStart=/usr/local/bin/ztunnel
 ExecStartPost=/bin/sh {PLACE}/redirect on
-ExecStopPost=/bin/sh {PLACE}/redirect off
+ExecStopPost=/bin/sh {PLACE}/redirect stop
 Restart=always
 RestartSec=5
 CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW
@@ -155,16 +155,30 @@ WantedBy=timers.target
 _REDIRECT = """\
 #!/bin/sh
 # `redirect on`: outgoing TCP connections, DNS queries, and connections to the application's ports go through
-# ztunnel, once it is ready. `redirect off`: nothing does.
+# ztunnel. `redirect off`: nothing does. `redirect stop`: the application's ports stay closed while the unit
+# is enabled, because no policy would guard them.
 set -eu
 nat() { iptables -w -t nat "$@"; }
+remove() {
+  while nat -D "$1" -j "$2" 2>/dev/null; do :; done
+  if nat -F "$2" 2>/dev/null; then nat -X "$2"; fi
+}
 
-for pair in "OUTPUT ZTUNNEL_OUT" "PREROUTING ZTUNNEL_IN"; do
-  set -- "$1" $pair
-  while nat -D "$2" -j "$3" 2>/dev/null; do :; done
-  nat -F "$3" 2>/dev/null && nat -X "$3"
+remove OUTPUT ZTUNNEL_OUT
+remove PREROUTING ZTUNNEL_NEW
+if [ "$1" != on ]; then
+  [ "$1" = stop ] && systemctl is-enabled --quiet ztunnel.service || remove PREROUTING ZTUNNEL_IN
+  exit 0
+fi
+
+# The former rules stay until the new ones apply, so the ports are never open.
+nat -N ZTUNNEL_NEW
+for port in $(echo "$APPLICATION_PORTS" | tr , ' '); do
+  nat -A ZTUNNEL_NEW -p tcp --dport "$port" -m addrtype --dst-type LOCAL -j REDIRECT --to-ports 15006
 done
-[ "$1" = on ] || exit 0
+nat -A PREROUTING -j ZTUNNEL_NEW
+remove PREROUTING ZTUNNEL_IN
+nat -E ZTUNNEL_NEW ZTUNNEL_IN
 
 until curl --silent --fail --output /dev/null http://127.0.0.1:15021/healthz/ready; do sleep 1; done
 nat -N ZTUNNEL_OUT
@@ -175,10 +189,5 @@ for server in $(awk '$1 == "nameserver" && $2 ~ /^[0-9.]+$/ { print $2 }' /etc/r
 done
 nat -A ZTUNNEL_OUT -o lo -j RETURN
 nat -A ZTUNNEL_OUT -p tcp -j REDIRECT --to-ports 15001
-nat -N ZTUNNEL_IN
-for port in $(echo "$APPLICATION_PORTS" | tr , ' '); do
-  nat -A ZTUNNEL_IN -p tcp --dport "$port" -m addrtype --dst-type LOCAL -j REDIRECT --to-ports 15006
-done
 nat -A OUTPUT -j ZTUNNEL_OUT
-nat -A PREROUTING -j ZTUNNEL_IN
 """

@@ -77,7 +77,7 @@ def restart(unit: str) -> None:
 
 
 def main(verb: str, *words: str) -> None:
-    """Run `link PATH…`, or for units `enable --now`, `disable --now`, `start`, `stop`, `try-restart`."""
+    """Run `link PATH…`, `enable --now`, `disable --now`, `is-enabled`, `start`, `stop`, `try-restart`."""
     names = [word for word in words if not word.startswith("-")]
     if verb == "link":
         _UNITS.mkdir(parents=True, exist_ok=True)
@@ -85,6 +85,13 @@ def main(verb: str, *words: str) -> None:
             (_UNITS / path.name).symlink_to(path)
         return
     for name in names:
+        enabled = _UNITS / f"{name}.enabled"
+        if verb == "is-enabled":
+            sys.exit(not enabled.exists())
+        elif verb == "enable":
+            enabled.touch()
+        elif verb == "disable":
+            enabled.unlink(missing_ok=True)
         if name.endswith(".timer"):
             assert settings(name.replace(".timer", ".service")), "a timer needs a service of the same name"
         else:
