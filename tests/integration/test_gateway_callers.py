@@ -11,6 +11,7 @@ from peerd.demo.hbone import tunnel_through
 from peerd.gateway.revocations import revoked
 from peerd.identity import certificate_signer, pem, x509_builder
 from peerd.model.identity import placeholder
+from peerd.transport.dial import DialError, connect, greet
 from peerd.transport.pipes import HboneError, SocketPipe
 from peerd.transport.tls import TlsMaterial
 from peerd.transport.tunnels import Tunnel
@@ -120,6 +121,19 @@ async def test_a_gateway_of_a_ca_that_sets_no_key_usage_admits_that_cas_callers(
             assert not await passes(name), name
         assert not await passes("spiffe://other.example/ns/web/sa/front", placeholder("cluster.local"))
         assert await answer(gateway, material(stranger, FRONT, roots=gateway.ca.roots_pem), CONNECT) == 0
+
+
+async def test_a_probe_names_the_missing_key_usage_for_which_a_gateway_refuses_it(gateway, monkeypatch):
+    add = x509.CertificateBuilder.add_extension
+    monkeypatch.setattr(
+        x509.CertificateBuilder,
+        "add_extension",
+        lambda to, value, critical: to if isinstance(value, x509.KeyUsage) else add(to, value, critical),
+    )
+    tls = await connect(*gateway.hbone, certified(gateway, x509_builder.uri_san(FRONT)))
+    with pytest.raises(DialError, match="no key usage"):
+        await greet(tls)
+    tls.abort()
 
 
 async def test_a_revoked_certificate_is_refused(tmp_path, monkeypatch):
