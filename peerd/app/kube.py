@@ -59,7 +59,9 @@ class Kube:
         )
         chosen = config.system_namespace, *config.gateway_namespaces
         if unused_namespace.NAMESPACE in set(config.trusted_gateway_namespaces).difference(chosen):
-            return unused_namespace.UnusedNamespace(source, KubeClient(self.transport))
+            return unused_namespace.UnusedNamespace(
+                source, KubeClient(self.transport), config.system_namespace
+            )
         return source
 
 

@@ -11,12 +11,19 @@ import msgspec
 
 from peerd.kube.base import FORBIDDEN, NOT_FOUND, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
-from peerd.kube.resources import DEPLOYMENT
+from peerd.kube.resources import CONFIG_MAP, DEPLOYMENT, EAST_WEST_CONFIG_MAP
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.kube.gateway import EAST_WEST_CLASSES, REMOTE_CLASS, Gateway, GatewayWithoutRole
+from peerd.model.kube.gateway import (
+    EAST_WEST_CLASS,
+    EAST_WEST_CLASSES,
+    REMOTE_CLASS,
+    Gateway,
+    GatewayWithoutRole,
+)
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.base import Sink, Source
+from peerd.status.conditions import ACCEPTED
 from peerd.status.gateway_conditions import was_dialled
 from peerd.transport.tasks import is_set_within
 
@@ -27,11 +34,13 @@ _ASK_SECONDS = 2.0
 class UnusedNamespace:
     """Passes on the objects of *source*. It turns each Gateway there into a `GatewayWithoutRole`, if need be.
 
-    The namespace is in use if peerd may run gateways in it, or has dialled one of its links before. That
+    The namespace is in use if peerd has dialled one of its links before. Otherwise it needs peerd's Role, and
+    a sign that no tenant can write: a ConfigMap in *system_namespace*, or a gateway that peerd has run. That
     holds until its last Gateway is deleted, so a Role that is replaced interrupts no link.
     """
 
-    def __init__(self, source: Source, client: KubeClient) -> None:
+    def __init__(self, source: Source, client: KubeClient, system_namespace: str) -> None:
+        self._system_namespace = system_namespace
         self._source = source
         self._client = client
         self._gateways: dict[ObjectKey, Gateway] = {}
@@ -63,10 +72,17 @@ class UnusedNamespace:
             if error.status not in {FORBIDDEN, NOT_FOUND}:
                 raise
             has_role = False  # this API server will never say, and peerd must start anyway
-        is_in_use = has_role or any(map(was_dialled, self._gateways.values()))
+        is_approved = has_role and (
+            any(map(_was_run, self._gateways.values())) or await self._has_config_map()
+        )
+        is_in_use = is_approved or any(map(was_dialled, self._gateways.values()))
         if self._gateways and is_in_use != self._is_in_use:
             self._is_in_use = is_in_use
             self._sink.apply([self._judged(key) for key in self._gateways])
+
+    async def _has_config_map(self) -> bool:
+        named = f"metadata.name={EAST_WEST_CONFIG_MAP}"
+        return bool(await self._client.list(CONFIG_MAP, self._system_namespace, fields=named))
 
     def _judged(self, key: ObjectKey) -> ObjectChange:
         gateway = self._gateways[key]
@@ -106,3 +122,8 @@ class UnusedNamespace:
 
 def _joins_clusters(gateway: Gateway) -> bool:
     return gateway.spec.gateway_class_name in {REMOTE_CLASS, *EAST_WEST_CLASSES}
+
+
+def _was_run(gateway: Gateway) -> bool:
+    accepted = (each.status == "True" for each in gateway.status.conditions if each.type == ACCEPTED)
+    return gateway.spec.gateway_class_name == EAST_WEST_CLASS and any(accepted)

@@ -76,6 +76,7 @@ CRL_CONFIG_MAP = "istio-ca-crl"
 
 SUCCESSION_SECRET = "peerd-succession"  # noqa: S105 (only its name)
 """The Secret with the proof of this cluster's CAs. A revision adds `-<revision>`."""
+EAST_WEST_CONFIG_MAP = "peerd-trusts-istio-eastwest"
 ISSUERS_CONFIG_MAP = "peerd-issuers"
 """The ConfigMap that says what has become of the pinned CAs of peers."""
 IMPORTS_CONFIG_MAP = "peerd-imports"

@@ -1,12 +1,13 @@
 """What a gateway needs outside peerd's namespace: a Role, a quota, and the first gateway's settings."""
 
 from peerd.derive.imports.gateway_addresses import SIDECAR_PORT
-from peerd.kube.resources import CONFIG_MAP, QUOTA, ROLE, ROLE_BINDING
+from peerd.kube.resources import CONFIG_MAP, EAST_WEST_CONFIG_MAP, QUOTA, ROLE, ROLE_BINDING
 from peerd.model.documents import read_settings
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import DRAIN_GRACE, MAX_CONNECTION_AGE
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
+from peerd.operate.namespaces import GATEWAY_NAMESPACE
 from peerd.operate.overview import Overview
 from peerd.operate.plan.charts import own_charts
 from peerd.operate.trees import Tree, annotation, key_of
@@ -16,7 +17,11 @@ _ROLE_NAME = "peerd-exposed-gateways"
 
 
 def rights(overview: Overview, namespace: str) -> list[Tree]:
-    """Return the Role and the RoleBinding with which peerd may run gateways in *namespace*."""
+    """Return the Role and the RoleBinding with which peerd may run gateways in *namespace*.
+
+    A tenant could write them too. So for the namespace that is trusted by default, a ConfigMap in peerd's own
+    namespace follows.
+    """
     rules = read_settings((own_charts() / "peerd/files/gateways-role.yaml").read_bytes())["rules"]
     peerd = parse_spiffe_id(overview.identity)
     role, binding = (
@@ -31,7 +36,9 @@ def rights(overview: Overview, namespace: str) -> list[Tree]:
         "roleRef": {"apiGroup": ROLE.group, "kind": ROLE.kind, "name": _ROLE_NAME},
         "subjects": [{"kind": "ServiceAccount", "name": peerd.service_account, "namespace": peerd.namespace}],
     }
-    return [role | {"rules": rules}, binding | grant]
+    metadata = {"name": EAST_WEST_CONFIG_MAP, "namespace": peerd.namespace}
+    approval = {"apiVersion": "v1", "kind": CONFIG_MAP.kind, "metadata": metadata}
+    return [role | {"rules": rules}, binding | grant, *([approval] if namespace == GATEWAY_NAMESPACE else [])]
 
 
 def quota(namespace: str) -> Tree:

@@ -10,6 +10,7 @@ from peerd.app.kube import connect
 from peerd.app.parts import SystemClock
 from peerd.cli.config import resolve
 from peerd.derive.imports.network_gateways import untrusted
+from peerd.kube.resources import EAST_WEST_CONFIG_MAP
 from peerd.model.mesh import Settings
 from peerd.status.conditions import CONNECTED
 from tests.support.builders.kube_objects import SYSTEM, kube_object, remote_gateway
@@ -94,7 +95,7 @@ class Verdicts:
 @pytest.mark.parametrize(
     ("reason", "first"), [("", "NamespaceLacksRole"), ("NamespaceLacksRole",) * 2, ("Unreachable", "trusted")]
 )
-async def test_istio_eastwest_counts_with_the_role_or_a_link_that_was_dialled(
+async def test_istio_eastwest_counts_with_an_approval_or_a_link_that_was_dialled(
     api_server, kubeconfig, reason, first
 ):
     link = remote_gateway("west", "west-net", "127.0.0.1")
@@ -111,4 +112,23 @@ async def test_istio_eastwest_counts_with_the_role_or_a_link_that_was_dialled(
         await until(lambda: sink.at_sync)
         assert sink.at_sync == [first]
         await asyncio.to_thread(grant, api_server, gateways={"namespaces": [THEIRS]})
+        await asyncio.sleep(2.5)  # peerd has asked again, and a tenant could have written that Role
+        assert sink.seen[-1] == first
+        api_server.admin.create(kube_object("ConfigMap", EAST_WEST_CONFIG_MAP, SYSTEM))
         await until(lambda: sink.seen[-1] == "trusted")
+
+
+async def test_a_gateway_that_peerd_has_run_in_istio_eastwest_needs_no_config_map(api_server, kubeconfig):
+    gateway = remote_gateway("west", "west-net", "127.0.0.1")
+    gateway["metadata"]["namespace"], gateway["spec"]["gatewayClassName"] = THEIRS, "istio-eastwest"
+    api_server.admin.apply(kube_object("Namespace", THEIRS))
+    api_server.admin.create(gateway)
+    condition = {"type": "Accepted", "status": "True", "reason": "Accepted", "message": ""}
+    api_server.admin.set_status(
+        gateway, {"conditions": [condition | {"lastTransitionTime": "2026-01-01T00:00:00Z"}]}
+    )
+    await asyncio.to_thread(grant, api_server, gateways={"namespaces": [THEIRS]})
+    sink = Verdicts()
+    async with started(kubeconfig) as (kube, config), background(kube.source(config, Random(1)).run(sink)):
+        await until(lambda: sink.at_sync)
+        assert sink.at_sync == ["trusted"]

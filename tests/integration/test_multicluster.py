@@ -126,7 +126,7 @@ async def test_a_second_gateway_in_istio_eastwest_runs_with_the_parameters_of_th
 
     expose = "expose", "--context=west", "--namespace=istio-eastwest"
     printed = [tree["kind"] for tree in yaml.safe_load_all(await run(*expose, "--generate"))]
-    assert printed == ["Role", "RoleBinding", "ResourceQuota", "ConfigMap", "Gateway"]
+    assert printed == ["Role", "RoleBinding", "ConfigMap", "ResourceQuota", "ConfigMap", "Gateway"]
     for _ in range(2):  # the second run must not take the parameters away
         await run(*expose)
         assert [tree["spec"]["infrastructure"] for tree in gateways(west)] == [reference, reference]

@@ -67,10 +67,10 @@ class LinkProblem(Area):
         "move the Gateway there, or add {namespace} to {flag}",
     )
     NamespaceLacksRole = Warn[str](
-        "Gateways in {namespace} have no effect until that namespace has peerd's Role, because a tenant might"
-        " have created it",
+        "Gateways in {namespace} have no effect until an operator approves that namespace, because a tenant"
+        " might have created it",
         "if it is yours, add it to gateways.namespaces of the chart peerd, or write this Gateway with `peerd"
-        " multicluster expose` or `link`, which add the Role",
+        " multicluster expose` or `link`",
     )
     NetworkIsPrivate = Error[str](
         "peerd keeps the network {network} for a mirror, and ignores this Gateway; istiod does not, and may"
