@@ -246,7 +246,7 @@ class Peerd(Components):
         log.info("ready", addresses=len(self.store.collection(ADDRESS)))
         self._run(self.identity.proof.run(self.identity.own))
         if isinstance(proof := self.identity.proof, ExternalIdentity):
-            self.federation.unknown_ca_met = proof.hint
+            self.federation.unknown_ca_met = self.gateways.own_cas.ask_peers = proof.hint
             self._run(proof.follow_hints(self.identity.own))
         self._run(self._trust.run())
         if self._snapshots is not None:
@@ -298,7 +298,11 @@ class Peerd(Components):
         tls = await self.identity.proof.tls(self.identity.own)
         handlers = self.ads.handlers_for(self.gateways.authenticate)
         handlers = self._trust.streams(tls).guard(
-            {DELTA_METHOD: handlers[DELTA_METHOD], unknown_cas.METHOD: self.gateways.unknown_cas.answer}
+            {
+                DELTA_METHOD: handlers[DELTA_METHOD],
+                unknown_cas.METHOD: self.gateways.unknown_cas.answer,
+                unknown_cas.OWN_METHOD: self.gateways.own_cas.answer,
+            }
         )
         server = self.parts.network.listen_peers(self.config.gateway_addr, handlers, tls)
         bound = await self._listen("--gateway-addr", self.config.gateway_addr, server)

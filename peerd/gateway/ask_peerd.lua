@@ -1,6 +1,6 @@
--- Lets a request from another cluster wait for peerd (unknown_cas.py), because its CA may be a peer's new one.
+-- Lets a request wait for peerd (unknown_cas.py), because its CA may be a new one.
 --
--- peerd admits the CAs of linked clusters. So the local hop, which is for our own callers, must not have this part.
+-- ASK_METHOD says whose CAs peerd admits: those of linked clusters, or for the local hop only our own.
 
 local REFUSAL_SECONDS = 10 -- for so long, peerd is not asked again
 local refused, refused_since = {}, 0

@@ -27,8 +27,9 @@ from peerd.gateway.envoy_hop_routes import (
 )
 from peerd.gateway.envoy_listeners import TUNNEL_LOG, encode_chains, hbone_chain, hbone_manager, set_headers
 from peerd.gateway.envoy_packing import filter_state, http_filter, lua_filter, number, packed, resource
-from peerd.gateway.envoy_routes import CALLER_HEADER, LUA_FILTER, script
+from peerd.gateway.envoy_routes import CALLER_HEADER, LUA_FILTER, admitting_script, script
 from peerd.gateway.envoy_sockets import SocketOption
+from peerd.gateway.unknown_cas import OWN_METHOD
 from peerd.model.address import parse_ip
 from peerd.model.gateway_config import GatewayListener, ListenerKind
 from peerd.model.hop import HopTarget
@@ -68,7 +69,7 @@ def encode_hop_listener(listener: GatewayListener) -> Resource:
     manager.early_header_mutation_extensions.append(set_headers(HEADERS))
     # The script is not part of the routes, because these change often, and it would lose what it remembers.
     admit = next(each for each in manager.http_filters if each.name == LUA_FILTER)
-    admit.CopyFrom(lua_filter(LUA_FILTER, script("caller_issuer", "admit_caller")))
+    admit.CopyFrom(lua_filter(LUA_FILTER, admitting_script(OWN_METHOD)))
     pools = pb.HttpSetFilterState(on_request_headers=[_POOL_KEY])
     manager.http_filters.insert(0, http_filter("set_filter_state.v3.Config", pools))
     if listener.kind is not ListenerKind.SUBSETS:

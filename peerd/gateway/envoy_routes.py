@@ -124,7 +124,7 @@ def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     # The status is that of a name that is not exported, so that a caller cannot guess which names exist.
     refused = refusal(NOT_CHOSEN, 503, connect(_VALID_AUTHORITY))
     refused.metadata.filter_metadata[LUA_FILTER].update(lists)
-    add_script(refused, _peers_script())
+    add_script(refused, admitting_script(unknown_cas.METHOD))
     forwards = _forward_envoys(cluster_header), _forward(cluster_header)
     return [*(_if_script_says("allowed", route) for route in forwards), refused]
 
@@ -140,13 +140,14 @@ def add_script(route: pb.Route, source: pb.InlineString) -> None:
     route.typed_per_filter_config[LUA_FILTER].CopyFrom(config)
 
 
-def _peers_script() -> pb.InlineString:
+def admitting_script(method: str) -> pb.InlineString:
+    """Return the script that admits the listed CAs. It asks peerd about any other, at *method*."""
     return script(
         "caller_issuer",
         "ask_peerd",
         "admit_caller",
         XDS_CLUSTER=XDS_CLUSTER,
-        ASK_METHOD=unknown_cas.METHOD,
+        ASK_METHOD=method,
         ASK_MILLISECONDS=1000 * (UNKNOWN_CA_S.value + 1),
         ISSUER_HEADER=unknown_cas.ISSUER_HEADER,
         AUTHORITY_HEADER=unknown_cas.AUTHORITY_HEADER,

@@ -10,7 +10,7 @@ from peerd.gateway.open_tunnels import WaypointRuleParts, WithdrawnNames, encode
 from peerd.gateway.revocations import Revocations
 from peerd.gateway.unknown_cas import UnknownCas
 from peerd.identity.authentication import Authenticate, by_certificate, chain
-from peerd.model.audience import Audience
+from peerd.model.audience import Audience, KnownCluster
 from peerd.model.gateway_config import (
     BIND_ADDRESS,
     BRIDGE_GROUP,
@@ -121,6 +121,8 @@ class Gateways:
         self._views = GatewayViews(self.places)
         self.authenticate: Authenticate = chain(by_certificate(CallerKind.GATEWAY, self._identities))
         self.unknown_cas = UnknownCas(self.authenticate, self._audiences.get)
+        self.own_cas = UnknownCas(self.authenticate, lambda _authority: None)
+        self.own_cas.set_admitted(Audience())
 
     @property
     def types(self) -> tuple[str, ...]:
@@ -141,6 +143,9 @@ class Gateways:
             self.unknown_cas.set_admitted(admitted)
             route = envoy_routes.encode_route(self._refused, admitted, self._audiences)
             yield ResourceChange(ROUTE, route.name, route)
+        for _, callers in (*commit.subset_callers, *commit.hop_callers):
+            if callers is not None:
+                self.own_cas.set_admitted(Audience(tuple(KnownCluster("", to) for to in callers.issuers)))
         for _, egress in commit.gateway_egress:
             self._egress = egress
         names_changed = self._withdrawn.note(commit.gateway_clusters)

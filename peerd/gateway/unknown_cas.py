@@ -2,6 +2,7 @@
 
 A cluster's CA signs for workloads before that cluster's peerd has noticed the change. So we tell our peers of
 the CA. The one that owns it proves the renewal, and the calls go on. Nothing is admitted without that proof.
+The local hop and the addresses for subsets ask at `OWN_METHOD`, and wait for our own new CA in the same way.
 """
 
 import asyncio
@@ -16,6 +17,7 @@ from peerd.model.retry import TokenBucket
 from peerd.transport.base import Allowance, Stream
 
 METHOD, ISSUER_HEADER, AUTHORITY_HEADER = "/peerd.Gateway/UnknownCa", "x-peerd-issuer", "x-peerd-authority"
+OWN_METHOD = "/peerd.Gateway/UnknownOwnCa"
 ADMITTED = "admitted"
 
 _REMEMBERED = 1_000  # CAs; one that is forgotten costs one more wait

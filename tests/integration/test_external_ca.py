@@ -1,6 +1,7 @@
 """A whole peerd without a signing key, on real sockets. A second peerd plays the external CA."""
 
 import asyncio
+import shutil
 import time
 
 import pytest
@@ -12,6 +13,7 @@ from peerd.identity.certificate_client import Applicant, CertificateError, ask_o
 from peerd.identity.own_certificate import server_certificate
 from peerd.limits import UNKNOWN_CA_S
 from peerd.model.federation import PeerState
+from peerd.model.hop import HOP_PORT
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import ISSUER
 from peerd.transport.tls import public_key_sha256
@@ -122,6 +124,34 @@ async def test_a_new_key_of_the_ca_costs_no_call_and_a_stranger_gains_nothing(
     assert await call(bundle("north")) == 503
     west.delete("link")
     await until(lambda: call(new), lambda status: status == 503)
+
+
+async def test_the_hop_holds_a_call_of_our_new_ca_until_peerd_knows_it(
+    mesh, new_peerd, tmp_path, monkeypatch
+):
+    """No name is imported, so an admitted caller gets the status 503, and any other 403."""
+    certs, asked = tmp_path / "certs", []
+
+    async def call(name):
+        shown = material(load_bundle(certs / name, time.time()), "spiffe://cluster.local/ns/web/sa/front")
+        return await hand_made.connect((gateway.hbone[0], HOP_PORT), shown, "pay.shop.mesh.internal:80")
+
+    west = new_peerd("west", GatewayCluster, certs)
+    west.own_hop(1)
+    await west.start()
+    west.peerd.gateways.own_cas.ask_peers = asked.append
+    gateway = await west.replica(1)
+    assert await call("west") == 503
+
+    shutil.copytree(certs / "west", certs / "next")
+    ca_rotate.new_issuer(certs / "next", ca_create.load_root(certs), time.time(), days=30, use_rsa=False)
+    held = asyncio.create_task(call("next"))
+    await until(lambda: asked or held.done())
+    shutil.copytree(certs / "next", certs / "west", dirs_exist_ok=True)
+    assert await held == 503
+
+    monkeypatch.setattr("peerd.gateway.unknown_cas.UNKNOWN_CA_S", UNKNOWN_CA_S._replace(value=1))
+    assert await call("north") == 403
 
 
 @pytest.mark.provokes("WrongCaAsked")
