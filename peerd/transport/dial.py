@@ -190,8 +190,6 @@ def _reason(step: DialStep, error: BaseException) -> tuple[str, Cause]:
             cause = Cause.OTHER if isinstance(error, ssl.SSLEOFError) else Cause.WRONG_SERVER
             return f"TLS handshake failed: {reason}", cause
         text = "it refuses our certificate" if is_alert(error) else "the TLS connection broke"
-        if error.reason == "SSLV3_ALERT_CERTIFICATE_UNKNOWN":
-            reason += "; a gateway also says so if our CA writes no key usage"
         return f"{text} ({reason})", _ALERTS.get(error.reason, Cause.OTHER)
     if step is DialStep.ANSWER and isinstance(error, (EOFError, ConnectionError, HboneError)):
         # Many servers send no alert before they hang up.
