@@ -10,14 +10,17 @@ import ssl
 from collections.abc import Sequence
 from contextlib import suppress
 
+from cryptography import x509
+
 from peerd.probes.base import GatewayConnection, Probe, ProbeError, SynCount, identity_problem
 from peerd.probes.syn_counts import count_syns, socket_for
 from peerd.probes.tunnels import Pool, greet_workload
-from peerd.transport.dial import DialError, connect, greet
+from peerd.transport.dial import DialError, DialStep, connect, greet
 from peerd.transport.relay import Relay
-from peerd.transport.tls import TlsSource, shared_client_context
+from peerd.transport.tls import TlsSource, extension, shared_client_context
 
 _HANDSHAKE_RECORD = b"\x16"  # RFC 8446 §5.1
+_NO_KEY_USAGE = "; our CA writes no key usage, which a gateway may require"
 
 
 class TlsProbe:
@@ -48,7 +51,9 @@ class TlsProbe:
             finally:
                 tls.abort()
         except DialError as error:
-            raise ProbeError(str(error)) from error
+            leaf = x509.load_pem_x509_certificate(material.certificate_chain)
+            is_suspect = error.step is DialStep.ANSWER and extension(leaf, x509.KeyUsage) is None
+            raise ProbeError(f"{error}{_NO_KEY_USAGE if is_suspect else ''}") from error
         return tls.uris
 
     async def partial_handshake(self, ip: str, port: int) -> None:

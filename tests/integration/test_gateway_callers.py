@@ -11,9 +11,10 @@ from peerd.demo.hbone import tunnel_through
 from peerd.gateway.revocations import revoked
 from peerd.identity import certificate_signer, pem, x509_builder
 from peerd.model.identity import placeholder
-from peerd.transport.dial import DialError, connect, greet
+from peerd.probes.base import ProbeError
+from peerd.probes.handshakes import TlsProbe
 from peerd.transport.pipes import HboneError, SocketPipe
-from peerd.transport.tls import TlsMaterial
+from peerd.transport.tls import FixedTls, TlsMaterial
 from peerd.transport.tunnels import Tunnel
 from tests.support.builders import cas
 from tests.support.builders.identities import cluster_bundle, material, new_root
@@ -130,10 +131,9 @@ async def test_a_probe_names_the_missing_key_usage_for_which_a_gateway_refuses_i
         "add_extension",
         lambda to, value, critical: to if isinstance(value, x509.KeyUsage) else add(to, value, critical),
     )
-    tls = await connect(*gateway.hbone, certified(gateway, x509_builder.uri_san(FRONT)))
-    with pytest.raises(DialError, match="no key usage"):
-        await greet(tls)
-    tls.abort()
+    probe = TlsProbe(FixedTls(certified(gateway, x509_builder.uri_san(FRONT))))
+    with pytest.raises(ProbeError, match="no key usage"):
+        await probe.handshake(*gateway.hbone)
 
 
 async def test_a_revoked_certificate_is_refused(tmp_path, monkeypatch):
