@@ -264,7 +264,7 @@ class ServeConfig(Record, frozen=True):
             "NS,…",
             "peerd accepts Gateways of the classes istio-remote and istio-eastwest in these namespaces and in"
             " the system namespace. Every user who can create a Gateway there can link clusters."
-            " istio-eastwest counts only if it has peerd's Role for gateways.",
+            " istio-eastwest counts only after `expose` or `link` has set it up.",
             kind="list",
             form=forms.NAMESPACE,
             may_be_empty=True,

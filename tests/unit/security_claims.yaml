@@ -146,6 +146,7 @@ outage-cost: says what is not protected
 tenant-isolation:
   - tests/unit/derive/test_tenants.py::test_nothing_that_a_tenant_writes_changes_what_others_have
 gateway-namespaces:
+  - tests/integration/test_defaults.py::test_istio_eastwest_counts_with_an_approval_or_a_link_that_was_dialled
   - tests/unit/derive/test_gateway_trust.py::test_a_tenants_gateway_does_nothing_and_says_which_setting_it_needs
   - tests/unit/publish/test_status_publisher.py::test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs
 scoped-entries:

@@ -62,7 +62,7 @@ gateways:
   namespaces: []
   # More namespaces in which Gateways of the classes istio-remote and istio-eastwest have an effect. Anybody who can
   # create a Gateway there can link clusters to this one, so do not list a tenant's namespace.
-  # istio-eastwest counts only if it has peerd's Role, from `namespaces` above or from `peerd multicluster expose`.
+  # istio-eastwest counts only if `namespaces` above lists it, or after `peerd multicluster expose`.
   trustedNamespaces: [istio-eastwest]
 
 # Create the GatewayClasses. Next to an istiod, the chart creates only istio-eastwest: istiod creates istio-remote.

@@ -104,7 +104,7 @@ class Gateway(KubeObject, frozen=True):
 
 
 class GatewayWithoutRole(Gateway, frozen=True):
-    """A Gateway in a namespace that is trusted only if it has peerd's Role, which it lacks."""
+    """A Gateway in a namespace that is trusted only with peerd's Role and an approval, but lacks one."""
 
 
 class GatewayClassSpec(KubeRecord, frozen=True):
