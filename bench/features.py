@@ -38,7 +38,7 @@ from tests.support.waiting import until
 
 FACTOR, READ_BAR, EDIT_BAR = 10, 12, 3
 _HERE, _COMPARED_SERVICES = Path(__file__).parents[1], 500
-_READS = 3
+_READS, _COMPARED_READS = 3, 7
 _QUIET_SECONDS, _QUIET_SHARE = 0.02, 0.25
 _APP = shapes.EDITED[shapes.PLAIN]
 _CALLER = shapes.EDITED[shapes.SINGLE].pod(0)["metadata"]["name"]
@@ -234,7 +234,7 @@ async def _compare(figures: Figures, root: Path, seed: int, other: Path) -> None
                 starts = (each.running("addon", _program(checkout)) for each in clusters)
                 peerds = [await running.enter_async_context(each) for each in starts]
                 await asyncio.gather(*map(Cluster.settle, clusters, peerds))
-                for name in ("status", "check", "explain") * _READS:
+                for name in ("status", "check", "explain") * _COMPARED_READS:
                     line = f"{_COMMANDS[name][0]} --contexts c0,c1,c2 --kubeconfig {file}"
                     samples[name, checkout].append(await _run_command(line, "c2", checkout))
     for name, part in product(("status", "check", "explain"), ("cpu", "wall")):
