@@ -7,6 +7,7 @@ from functools import partial
 from peerd.app.parts import Parts
 from peerd.app.pin_events import PinEvents
 from peerd.app.pipeline import Pipeline
+from peerd.identity.ca_names import subject_problems
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import CONFIG_MAP, ISSUERS_CONFIG_MAP, SECRET, SUCCESSION_SECRET
 from peerd.model.audience import KnownCluster
@@ -22,7 +23,7 @@ from peerd.peering.renewals.pins import Pins
 from peerd.peering.renewals.records import Followed
 from peerd.peering.renewals.stores import InObject, OnDisk, Store
 from peerd.state.keyed_log import Table
-from peerd.transport.tls import TlsSource
+from peerd.transport.tls import TlsMaterial, TlsSource
 
 _INTERVAL = 1.0  # seconds
 _UNKNOWN_CA = KnownCluster("unknown CA", "")  # a record, because a peer may be connected to another replica
@@ -45,7 +46,7 @@ class Renewals:
     ) -> None:
         own: Store
         peers: Store
-        namespace = config.system_namespace
+        self._namespace = namespace = config.system_namespace
         if parts.kube is None:
             own, peers = OnDisk(table("succession"), namespace), OnDisk(table("issuers"), namespace)
         else:
@@ -103,10 +104,11 @@ class Renewals:
             self.announce(self.pins.accepted(_UNKNOWN_CA)[0])
             if self._events is not None:
                 self._events.send()
-            problems.replace("renewals", tuple(self._problems()))
+            problems.replace("renewals", tuple(self._problems(tls.current())))
             await asyncio.sleep(_INTERVAL)
 
-    def _problems(self) -> Iterator[Diagnostic]:
+    def _problems(self, own: TlsMaterial) -> Iterator[Diagnostic]:
+        yield from subject_problems(own.certificate_chain, own.all_roots(), self._namespace)
         # We cannot see who pins us. But clusters that pin usually do so both ways.
         if self._own.error and self.pins.written():
             yield SuccessionProblem.SuccessionNotStored(self._own.store.where, "data", self._own.error)

@@ -12,6 +12,7 @@ from cryptography.x509.name import _ASN1Type
 
 from peerd.gateway.revocations import revoked
 from peerd.identity import pem, x509_builder
+from peerd.identity.ca_names import subject_problems
 from peerd.identity.x509_builder import Issuer, utc
 from peerd.limits import GATEWAY_ISSUERS
 from peerd.model.audience import Audience, KnownCluster
@@ -172,15 +173,19 @@ async def test_a_ca_whose_signature_no_script_can_check_is_known_if_no_other_has
         leaf = signed(builder.add_extension(x509.SubjectAlternativeName([uri]), True), signer)
         chain = pem.write_certificates(leaf, *(each.certificate for each in attached))
         shown = TlsMaterial(chain, pem.write_key(key), gateway.ca.roots_pem)
+        reported[:] = subject_problems(chain, gateway.ca.roots_pem, "istio-system")
         return await hand_made.connect(gateway.hbone, shown, OPEN)
 
+    reported = []
     linked, other = (unusual_authority(kind, name(text), ROOT) for text in ("south ca", "other ca"))
     async with running(tmp_path, Audience(), importers=audience(linked)) as gateway:
         assert await status(linked, linked) == await status(linked, linked, ROOT, other) == 200
+        assert not reported
         assert await status(other, other) == await status(other, linked, other) == 503
         for alike in (name("south ca"), name(" South  CA"), name("south ca", _ASN1Type.BMPString)):
             twin = unusual_authority(kind, alike, NORTH)
             assert await status(twin, twin, NORTH, linked, issuer_name=name("south ca")) == 503, alike
+            assert [each.code for each in reported] == ["CaNameConstraint"]
 
 
 @pytest.mark.parametrize(("importers", "east"), [(audience(EAST), 200), (Audience(), 503)])

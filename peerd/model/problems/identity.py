@@ -22,7 +22,7 @@ class IdentityProblem(Area):
     CaNameConstraint = Error[str](
         "{error}",
         "issue the CA without that constraint; `peerd certs verify --trust-domain` checks it",
-        means="a name constraint of the CA forbids a name that the mesh's certificates need",
+        means="a name constraint of the CA forbids a name that the mesh needs, or its subject is ambiguous",
     )
     TrustDomainNeedsOwnCa = Warn[str](
         "peerd does not sign this cluster's certificates, so {effect}",
