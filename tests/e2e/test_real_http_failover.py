@@ -283,7 +283,8 @@ def test_weights_among_other_clusters_hold_whatever_their_zones(mesh):
 
 
 @pytest.mark.parametrize(
-    ("name", "steering"), [("even", {"weights": "east=50,west=50"}), ("few", {"min_ready": "2"})]
+    ("name", "steering"),
+    [("even", {"weights": "east=50,west=50"}), ("few", {"failover": "west", "min_ready": "2"})],
 )
 def test_shares_with_our_pods_need_istiods_preference_turned_off(mesh, name, steering):
     pods = mesh.serve(name, "east", "west", waypoints=(), **steering)
@@ -331,17 +332,20 @@ def test_an_ingress_cannot_call_a_global_name_through_our_waypoint_and_the_servi
 
 
 def test_two_waypoints_never_pass_a_request_back_and_forth(mesh):
-    """Both have ejected their Pod, and have the other cluster as their only endpoint."""
+    """Both have ejected their Pod. The links are not pinned, so neither has the other as an endpoint."""
     pods = mesh.serve("circle", "east", "west", waypoints=("east", "west"))
     east, west = mesh.waypoints["east"], mesh.waypoints["west"]
     for cluster, proxy in mesh.waypoints.items():
         mesh.apply_rule(rule_for("circle"), [proxy], cluster)
     for cluster, proxy in mesh.waypoints.items():
-        mesh.wait_for_hosts("circle", 2, [proxy])
+        mesh.wait_for_hosts("circle", 1, [proxy])
         make_fail(pods[cluster])
         while not any(host["health_status"].get("failed_outlier_check") for host in proxy.hosts("circle")):
             proxy.call("circle")
         pods[cluster].answer_with(200)
     before = west.requests("circle")
     (answer,) = east.call("circle", seconds=5)
-    assert (answer, west.requests("circle") - before) == ("west 200", 0)
+    assert (answer, west.requests("circle") - before) == ("no healthy upstream 503", 0)
+    for cluster in pods:
+        status = mesh.shells[cluster].run("kubectl get service circle -n shop --output json")
+        assert "WaypointsInSeries" in status
