@@ -116,13 +116,14 @@ def _mix(network, meshes, installed):
     def by_name(pod, name):
         return pod.get(f"http://{name}.shop.mesh.internal/")
 
-    def by_ingress(name):
-        return front.get(f"http://{ingress.address}:8000/", "--header", f"Host: {name}.example.com")
+    def by_ingress(name, path=""):
+        return front.get(f"http://{ingress.address}:8000/{path}", "--header", f"Host: {name}.example.com")
 
     by_ztunnel = partial(by_name, front)
     callers = [("ztunnel", by_ztunnel), ("ingress", by_ingress)]
     callers += [("sidecar", partial(by_name, each)) for each in sidecars]
     _expect(callers, documented, {"own"}, "the bridge is for another caller")
+    assert "403" in by_ingress("reviews", "private"), "it passes the waypoint"
     there.run(annotate + "'web/front,shop/*'")
     if documented["sidecar"]["reviews"] == "bridge":
         status = partial(there.run, "kubectl get service reviews --namespace shop --output json")

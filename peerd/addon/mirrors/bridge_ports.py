@@ -26,7 +26,7 @@ def needed_bridge_ports(engine: Engine, given: GivenNames) -> Collection[tuple[s
 
 
 def _bridge_port(imported: Import) -> list[tuple[str, int]]:
-    """Return the link and the gateway's port for sidecars, if an import from another network has a bridge."""
-    origin = imported.origin
-    has_bridge = imported.service.bridge and origin.sidecar_port and not origin.flat
+    """Return the link and the gateway's port for sidecars, if an import behind that gateway has a bridge."""
+    origin, service = imported.origin, imported.service
+    has_bridge = service.bridge and origin.sidecar_port and (service.waypoint or not origin.flat)
     return [(origin.peer, origin.sidecar_port)] if has_bridge else []

@@ -512,13 +512,10 @@ def _with_bridge(imported: Import, *, has_direct_pods: bool) -> Import:
     capacity, sidecars = service.capacity, service.sidecars
     if sidecars and not capacity and not has_direct_pods:
         capacity, way = sidecars, Way.TO_SIDECARS
-    elif not sidecars and not imported.origin.flat:
+    elif not sidecars and (service.waypoint or not imported.origin.flat):
         way = Way.FROM_SIDECARS
-    elif service.waypoint:
-        # istiod uses no gateway within one network. So it gets the gateway's address, as that of sidecars.
-        sidecars = capacity
     identities = tuple(sorted({*service.identities, *service.bridge}))
-    service = msgspec.structs.replace(service, identities=identities, capacity=capacity, sidecars=sidecars)
+    service = msgspec.structs.replace(service, identities=identities, capacity=capacity)
     return msgspec.structs.replace(imported, service=service, bridged=way)
 
 

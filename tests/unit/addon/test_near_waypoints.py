@@ -64,8 +64,11 @@ def test_without_a_waypoint_here_ztunnels_and_ingress_gateways_call_the_gateway(
 
 
 @pytest.mark.parametrize(("host", "ours"), [(ORDINARY, True), (HOST, True), (HOST, False)])
-def test_a_bridge_for_sidecars_takes_no_waypoint_from_ztunnels(host, ours):
-    """The peer then also announces its gateway's identity, which no entry of this namespace can name."""
+def test_a_bridge_for_sidecars_changes_no_call_of_ztunnels_or_ingress_gateways(host, ours):
+    """The peer then also announces its gateway's identity, which no entry of this namespace can name.
+
+    A real ingress gateway with a second endpoint at the port for sidecars lost half of its requests.
+    """
     east, west = flat([UNBOUND, UNREADY], [])
     east.apply(
         [put("Namespace", namespace("shop", IN_MESH)), *[gone("Service", "shop", "reviews")] * (not ours)]
@@ -74,7 +77,8 @@ def test_a_bridge_for_sidecars_takes_no_waypoint_from_ztunnels(host, ours):
     write(west, service("reviews", GLOBAL | BOUND, ports=[HTTP], annotations={BRIDGE.name: "web/front"}))
     settle(east, west)
     assert west.exports["shop/reviews"].bridge
-    assert ways_of_ztunnels(east, host) == {(DOUBLE_HBONE, True)}
+    assert (ways_of_ztunnels(east, host), ports_of_envoys(east, host)) == ({(DOUBLE_HBONE, True)}, {"15008"})
+    assert sum(for_envoys(east, host, sidecar=True).values()) == sum(for_envoys(east, host).values())
     assert "NearWaypointElsewhere" not in {problem.code for problem in east.diagnostics.values()}
 
 

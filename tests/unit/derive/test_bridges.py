@@ -141,7 +141,9 @@ def test_within_one_network_the_bridge_takes_the_calls_that_have_no_other_way():
     assert (remote.addresses, remote.network) == ((), "east-net/west")
 
     importer = on_our_network(AMBIENT, *WAYPOINT, labels=GLOBAL | USES_WAYPOINT)
-    assert [spec["address"] for mode, spec in endpoints(importer) if mode == "istio"] == ["203.0.113.7"]
+    assert [(mode, spec["network"]) for mode, spec in endpoints(importer) if mode == "istio"] == [
+        ("istio", "peerd.west")
+    ]
     assert [mode for mode, _ in endpoints(on_our_network(AMBIENT))] == ["disabled"]
 
 
