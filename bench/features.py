@@ -256,10 +256,9 @@ def _report(figures: Figures, usual: dict[str, Cost], large: dict[str, Cost]) ->
     for name, few in usual.items():
         many, bar = large[name], EDIT_BAR if "-edit-" in name else READ_BAR
         growth, samples = _ratio(few.cpu, many.cpu), (few.cpu, many.cpu)
-        if bar == EDIT_BAR and not math.isnan(few.output):
-            figures.figure(f"{name}-growth", growth, "x", samples=samples)
-            name, growth = f"{name}-per-problem", growth / _ratio(few.output, many.output)  # noqa: PLW2901
         figures.figure(f"{name}-growth", growth, "x", at_most=bar, samples=samples)
+        if bar == EDIT_BAR and not math.isnan(few.output):
+            figures.figure(f"{name}-growth-per-problem", growth / _ratio(few.output, many.output), "x")
 
 
 def _ratio(usual: float, large: float) -> float:
