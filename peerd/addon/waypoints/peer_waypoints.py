@@ -69,10 +69,7 @@ class PeerWaypoints:
             engine.derive_many(
                 "waypoints without a failover waypoint", self._guarded, self._check_failover_waypoints
             ),
-            engine.derive_many("waypoints that do not spread", names.scoped, self._check_spreading),
-            engine.derive_many("aliases that peers refuse", names.scoped, self._check_aliases),
-            engine.derive_many("sessions that are not sticky", names.scoped, self._check_sessions),
-            engine.derive_many("ingress routes of other teams", names.scoped, self._check_ingresses),
+            engine.derive_many("requests to the waypoints of peers", names.scoped, self._check_requests),
         )
 
     def standby_cause(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> str:
@@ -264,7 +261,11 @@ class PeerWaypoints:
         waypoints = self._exports.services_of_waypoints(ctx, info)
         return {(waypoint, key): info for waypoint in waypoints if ctx.get(self._names.names, waypoint)}
 
-    def _check_aliases(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+    def _check_requests(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        checks = self._check_spreading, self._check_aliases, self._check_sessions, self._check_ingresses
+        return {key: found for check in checks for key, found in check(ctx, scoped).items()}
+
+    def _check_aliases(self, ctx: Context, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Return a warning if peers have our policies, and these refuse our waypoint as a caller."""
         info = scoped.info
         imports = self._names.offers_of(ctx, info.key) if scoped.waypoint and scoped.aliases else ()
@@ -279,7 +280,7 @@ class PeerWaypoints:
             [WaypointProblem.RuleRefusesPeers(info.where, ATTACHED_FIELD, policy, path, fix)], "alias"
         )
 
-    def _check_sessions(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+    def _check_sessions(self, ctx: Context, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Return a warning if a Service has sticky sessions that would break in some peers."""
         info = scoped.info
         rules = self._names.traffic.sticky_rules(ctx, info, info.service.hostname)
@@ -292,7 +293,7 @@ class PeerWaypoints:
         kind = WaypointProblem.SessionsNotSticky if own else WaypointProblem.ForeignSessionsNotSticky
         return keyed([kind(info.where, ATTACHED_FIELD, str((own or rules)[0]), some_of(clusters))])
 
-    def _check_ingresses(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+    def _check_ingresses(self, ctx: Context, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Return a warning if another team's ingress route skips our waypoint, and enters those of peers."""
         info = scoped.info
         routes = self._skipping_routes(ctx, info, info.service.hostname) if scoped.waypoint else ()
@@ -305,7 +306,7 @@ class PeerWaypoints:
             [kind(info.where, ATTACHED_FIELD, str(routes[0]), some_of(clusters))] if clusters else []
         )
 
-    def _check_spreading(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+    def _check_spreading(self, ctx: Context, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Return a warning if peers stand by because the local waypoint may not bypass theirs.
 
         It is a problem only if the owner wants to move calls, or can remove the cause in this cluster.

@@ -32,7 +32,7 @@ COSTS = {  # keys that the engine runs, and records that it stores
     ("addon", "Pod"): (4, 5),
     ("addon", "Pod of a shared Service"): (8, 9),
     ("addon", "Service"): (20, 17),
-    ("addon", "shared Service"): (101, 66),
+    ("addon", "shared Service"): (99, 66),
     ("addon", "import with a new name"): (117, 59),
     ("addon", "import of a known name"): (76, 24),
 }
