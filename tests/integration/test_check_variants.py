@@ -9,6 +9,7 @@ import json
 
 import pytest
 
+from peerd import __version__
 from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, pod
 from tests.support.rigs.checked_pair import (
     GLOBAL,
@@ -18,7 +19,7 @@ from tests.support.rigs.checked_pair import (
     ztunnel_daemon_set,
 )
 from tests.support.rigs.kube_cluster import ZTUNNEL
-from tests.support.rigs.last_release import unpack
+from tests.support.rigs.last_release import VERSION, unpack
 from tests.support.rigs.operated import peerd, write_kubeconfig
 
 NODES = "istio-nodes"
@@ -83,4 +84,4 @@ async def test_clusters_that_differ_from_the_usual_ones_are_fine(kubeconfig):
     output = (await peerd(*command, config=kubeconfig)).stdout
     for name in ("west", "north"):
         assert f"Connected to {name} via" in output
-    assert "west-1" in output, "a replica of another version is named"
+    assert f"peerd {VERSION} and {__version__}" in output

@@ -121,9 +121,11 @@ async def test_links_end_in_both_directions_and_stay_refused(east, west, cause):
 
 async def test_a_link_is_made_again_without_an_error_when_its_certificate_expires(east, west, monkeypatch):
     """Both directions: west's first certificate lasts a day, and its renewed one lasts longer."""
-    renewed = own_certificate.identity_certificate(
-        east.theirs, "spiffe://cluster.local/ns/istio-system/sa/peerd", time.time(), 3 * cas.DAY
-    )
+    with monkeypatch.context() as longer:
+        longer.setattr(own_certificate, "OWN_TTL", 3 * cas.DAY)
+        renewed = own_certificate.identity_certificate(
+            east.theirs, "spiffe://cluster.local/ns/istio-system/sa/peerd", time.time()
+        )
     west.tls.material = TlsMaterial(renewed.certificate_chain, renewed.private_key, west.tls.material.roots)
     ours, theirs = east.peer("west").status.since, west.row(west.to_east).status.since
 

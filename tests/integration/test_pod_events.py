@@ -70,7 +70,7 @@ async def _events(server: ApiServer, query: dict[str, str], last_version: str = 
         async with aclosing(transport.stream("/api/v1/pods", query=query)) as events:
             async for messages in events:
                 decoded += map(read_pod_event, messages)
-                if any(each.code or each.ends_list or each.head.version == last_version for each in decoded):
+                if any(each.error or each.ends_list or each.head.version == last_version for each in decoded):
                     break
     finally:
         await transport.close()
@@ -129,7 +129,7 @@ async def test_a_refusal_is_readable(api_server: ApiServer) -> None:
 async def test_a_streamed_list_ends_with_a_bookmark(api_server: ApiServer) -> None:
     api_server.admin.create(PLAIN)
     events = await _events(api_server, LIST)
-    if "RequestWatchProgress" in events[0].message:
+    if events[0].error and b"RequestWatchProgress" in events[0].error.body:
         pytest.skip("with this old etcd, the API server cannot stream a list")
     pods = api_server.admin.request("GET", "/api/v1/pods")["items"]
     expected = [*(("ADDED", False) for _ in pods), ("BOOKMARK", True)]
