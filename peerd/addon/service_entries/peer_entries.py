@@ -96,8 +96,12 @@ class PeerGatewayEndpoints:
         return {each.uid: each for each in _with_spread_endpoints(workload, spread, locality)}
 
     def _has_returned(self, ctx: Context, imported: Import) -> bool:
-        source = ctx.get(self._sources, imported.origin.peer)
-        newest = source.origin_of(imported.service.resource_name) if source else imported.origin
+        """Return whether a peer is healthy again, and this import does not know that yet."""
+        known = imported.origin
+        if known.gateway_health is known.service_health is Health.GOOD:
+            return False
+        source = ctx.get(self._sources, known.peer)
+        newest = source.origin_of(imported.service.resource_name) if source else known
         return newest.gateway_health is newest.service_health is Health.GOOD
 
     def _uid(self, ctx: Context, imported: Import, key: str) -> str:
