@@ -84,9 +84,12 @@ class CallWatch:
         for key, name in changes:
             if name is None:
                 self._names.pop(key, None)
-            else:
-                self._names[key] = self._judge(name, self._names.get(key) if self._is_started else None, now)
-            judged.append((key, name and self._names[key].name))
+                judged.append((key, None))
+                continue
+            watched = self._judge(name, self._names.get(key) if self._is_started else None, now)
+            # A name that works has no losses, so the record of derivation serves, and saves a copy.
+            self._names[key] = replace(watched, name=name) if watched.status is WORKS else watched
+            judged.append((key, watched.name))
         if self._is_started:
             self._report([key for key, _ in judged])
         return judged

@@ -1,6 +1,7 @@
 """Derives which clusters serve each hostname and which get its calls, for the status of its Service."""
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Any
 
 from peerd.derive.combined.given_names import GivenNames
@@ -14,6 +15,7 @@ from peerd.limits import STATUS_NAMES
 from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName, FederatedService, FederationScope, RouteStatus
+from peerd.model.record import shared
 from peerd.model.routing import ClusterShare, Effect, Reason, effect_of
 from peerd.model.service_details import Importers
 from peerd.routing.tables import RoutingTables
@@ -71,13 +73,19 @@ class NameStatus:
         first = definitions[0]
         service = f"{first.namespace}/{first.name}"
         # The clusters that serve a name appear only in a Service's status, not in a ServiceEntry's status.
-        own = any(not each.peer and each.source == SERVICE for each in definitions)
-        clusters = sorted({each.cluster for each in definitions if each.peer})
+        ours = list(takewhile(lambda each: not each.peer, definitions))  # they sort first
+        own = any(each.source == SERVICE for each in ours)
         call_shares, plan = ctx.same(self._unusual) or (), ctx.same(self._routing.plans)
-        is_serving = self._routing.local_state(ctx, service, key) is Reason.SERVING
+        is_local = first.host == self._local_host(first.name, first.namespace)
+        is_serving = bool(ours or is_local) and self._routing.local_state(ctx, service, key) is Reason.SERVING
         is_passed_over = any(not each.peer and not each.call_share.is_called for each in call_shares)
         left_out = {each.cluster for each in call_shares if each.peer and not each.call_share.is_called}
+        # Thousands of peers may arrive one by one, so those that no list shows are only counted.
+        end = len(ours) + STATUS_NAMES.value + len(left_out)
+        clusters = sorted({each.cluster for each in definitions[len(ours) : end]})
+        unread = max(0, len(definitions) - end)
         called = [cluster for cluster in clusters if cluster not in left_out]
+        unread_called = max(0, unread - len(left_out.difference(clusters)))
         idle = sorted(
             {
                 each.cluster
@@ -105,16 +113,15 @@ class NameStatus:
         scoped = None if is_serving else ctx.get(self._scoped, service)
         if scoped is not None and self._has_pods(ctx, scoped.info.key):
             unready.append(self._cluster)
-        is_local = first.host == self._local_host(first.name, first.namespace)
         return FederatedName(
             service=service,
             host=first.host,
             own=own,
-            clusters=tuple(clusters[: STATUS_NAMES.value]),
-            others=len(clusters),
+            clusters=shared(tuple(clusters[: STATUS_NAMES.value])),
+            others=len(clusters) + unread,
             obstacles=(ctx.get(self._obstacles, service) or ()) if own else (),
             bridge=ctx.get(self._bridges, service) if own else None,
-            importers=self._importers(ctx, service) if any(not to.peer for to in definitions) else None,
+            importers=self._importers(ctx, service) if ours else None,
             mode=self._mode,
             only_asked_names=self._only_asked_names,
             is_local=is_local,
@@ -123,8 +130,8 @@ class NameStatus:
             idle=tuple(idle[: STATUS_NAMES.value]),
             more_idle=max(0, len(idle) - STATUS_NAMES.value),
             here=bool(clusters) and is_serving and not is_passed_over,
-            called=tuple(called[: STATUS_NAMES.value]),
-            more_called=max(0, len(called) - STATUS_NAMES.value),
+            called=shared(tuple(called[: STATUS_NAMES.value])),
+            more_called=max(0, len(called) - STATUS_NAMES.value) + unread_called,
             unusual=tuple(unusual[: STATUS_NAMES.value]),
             effect=effect_of(call_shares),
             steered_by="" if plan is None else plan.author,

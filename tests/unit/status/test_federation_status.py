@@ -42,6 +42,12 @@ def test_many_clusters_are_counted():
         cluster.pull(name, exporter(name))
     assert cluster.federation[NAME].others == len(names)
     assert cluster.federation[NAME].clusters == tuple(names[: STATUS_NAMES.value])
+    drained = {"solo.io/draining-weight": "100"}
+    cluster.apply(
+        [remote_gateway(names[i], names[i], f"198.51.100.{i}", annotations=drained) for i in (0, 24)]
+    )
+    status = cluster.federation[NAME]
+    assert (status.others, status.called, status.more_called) == (25, tuple(names[1:21]), 3)
 
 
 def test_the_status_does_not_change_when_pods_are_replaced():
