@@ -14,8 +14,8 @@ def a_cluster(*objects):
     return Cluster("east", [system("east"), *objects], mode=RunMode.STANDALONE)
 
 
-def exporter(cluster):
-    return Cluster(cluster, [system(cluster), service("reviews", GLOBAL)])
+def exporter(cluster, *pods):
+    return Cluster(cluster, [system(cluster), service("reviews", GLOBAL), *pods])
 
 
 def test_the_status_names_our_own_export_and_peers():
@@ -39,7 +39,7 @@ def test_many_clusters_are_counted():
     names = [f"c{i:02}" for i in range(STATUS_NAMES.value + 5)]
     cluster = a_cluster(*(remote_gateway(name, name, f"198.51.100.{i}") for i, name in enumerate(names)))
     for name in names:
-        cluster.pull(name, exporter(name))
+        cluster.pull(name, exporter(name, pod("a", "reviews", "10.5.0.1")))
     assert cluster.federation[NAME].others == len(names)
     assert cluster.federation[NAME].clusters == tuple(names[: STATUS_NAMES.value])
     drained = {"solo.io/draining-weight": "100"}
