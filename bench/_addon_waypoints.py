@@ -143,12 +143,12 @@ async def _fail_over(started: Started, peers: Helper) -> AsyncIterator[tuple[str
         before, began = {name: cpu_seconds(pid) for name, pid in processes.items()}, time.monotonic()
         peers.ask("cut", peers=dead)
         verdicts = await started.verdicts(health, began)
-        moving = next(verdict for verdict in verdicts if verdict["events"])
+        # A return may wait for its turn, and then has no event before its note is written.
+        moving = next((verdict for verdict in verdicts if verdict["events"]), verdicts[-1])
         followed = await started.clients.until(calling=not dead)
         await asyncio.sleep(_QUIET_SECONDS)
-        for name, at in (
-            followed | {"clients": max(followed.values()), "first-event": moving["first_event"]}
-        ).items():
+        first = {"first-event": moving["first_event"]} if moving["events"] else {}
+        for name, at in (followed | {"clients": max(followed.values())} | first).items():
             yield f"{step}-{name}", at - moving["at"]
         for name in ("events", "cpu"):  # from each verdict until its last event
             yield f"{step}-{name}", sum(verdict[name] for verdict in verdicts)
