@@ -201,6 +201,9 @@ NETWORK_POLICY_DROPS = Limit("network_policy_drops", 32, "connections",
 STATUS_MESSAGE_CHARACTERS = Limit("status_message_characters", 1_024, "characters",
     "The message is cut.",
     "Applies to one condition or Event. An API server refuses an Event with a longer message.")
+PROBLEM_CHARACTERS = Limit("problem_characters", 8_192, "characters",
+    "The message is cut. `peerd check` lists all problems.",
+    "Applies to the condition `Problem`, which holds all problems of one object.")
 EVENTS = Limit("events", 5, "Events/s",
     "Further Events wait. Normal Events of Services are dropped.",
     "etcd keeps each Event for an hour. A burst may have ten times as many Events.")

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
-from peerd.limits import STATUS_MESSAGE_CHARACTERS, hit
+from peerd.limits import PROBLEM_CHARACTERS, STATUS_MESSAGE_CHARACTERS, Limit, hit
 from peerd.model import routing
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.record import Record
@@ -45,12 +45,11 @@ def problem(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
     return (true(PROBLEM, reason, text),)
 
 
-def shorten(message: str) -> str:
-    most = STATUS_MESSAGE_CHARACTERS.value
-    if len(message) <= most:
+def shorten(message: str, limit: Limit = STATUS_MESSAGE_CHARACTERS) -> str:
+    if len(message) <= limit.value:
         return message
-    hit(STATUS_MESSAGE_CHARACTERS)
-    return message[: most - 1] + "…"
+    hit(limit)
+    return message[: limit.value - 1] + "…"
 
 
 def conditions_tree(conditions: Iterable[Condition], generation: int) -> list[dict[str, Any]]:
@@ -64,7 +63,10 @@ def conditions_tree(conditions: Iterable[Condition], generation: int) -> list[di
             "type": condition.type,
             "status": condition.status,
             "reason": condition.reason,
-            "message": shorten(condition.message),
+            "message": shorten(
+                condition.message,
+                PROBLEM_CHARACTERS if condition.type == PROBLEM else STATUS_MESSAGE_CHARACTERS,
+            ),
             **observed,
         }
         for condition in sorted(conditions, key=lambda condition: condition.type)

@@ -145,7 +145,11 @@ class NameStatus:
         )
 
     def _dropped(self, ctx: Context, service: str, *, may_be_spared: bool) -> Diagnostic | None:
-        """Spare a global name that calls no peer, if the drop can be that of the ordinary name."""
+        """Return the problem that drops calls to *service*.
+
+        With a takeover, it may concern only the ordinary name. *may_be_spared* says that this global name
+        calls no peer, so it is not blamed then.
+        """
         drops = ctx.find(self._drops, f"Service/{service}")
         scoped = ctx.get(self._scoped, service) if drops and may_be_spared else None
         return None if scoped and scoped.reach.takeover else min(drops, default=None)

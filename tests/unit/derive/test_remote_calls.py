@@ -11,6 +11,7 @@ from peerd.model.kube.kinds import AUTHORIZATION_POLICY
 from peerd.model.mesh import MeshConfig
 from peerd.model.mode import RunMode
 from peerd.sources.decode import decode_checked
+from peerd.status.conditions import conditions_tree, problem
 from tests.support.builders import databases
 from tests.support.builders.attached import (
     HOST,
@@ -221,6 +222,13 @@ def test_a_route_leads_to_a_peer_only_with_that_peers_policies(common):
 def test_the_owner_alone_can_open_the_backend(edit):
     east, _ = linked([v1(), TO_V1, UNREADY], [v1(), TO_V1, DENY, edit])
     assert for_envoys(east, V1)
+
+
+def test_the_owner_reads_of_the_closed_way_among_other_warnings():
+    _, west = linked([v1(), TO_V1, UNREADY], [v1(), TO_V1, policy(TO_SERVICE)])
+    (written,) = conditions_tree(problem(west.problems(SERVICE)), 0)
+    assert written["message"].count("[warning ") > 3
+    assert "[warning PeerRouteSkipsPolicy]" in written["message"]
 
 
 def test_the_gateway_refuses_the_route_of_an_older_peer():

@@ -152,6 +152,14 @@ def test_a_message_is_cut_where_it_is_too_long():
     assert hits(STATUS_MESSAGE_CHARACTERS) == before + 1
 
 
+def test_the_condition_with_all_problems_has_more_room():
+    from peerd.limits import PROBLEM_CHARACTERS
+    from peerd.status.conditions import PROBLEM, conditions_tree, true
+
+    (written,) = conditions_tree([true(PROBLEM, "NotAsMeant", "x" * 40_000)], 0)
+    assert len(written["message"]) == PROBLEM_CHARACTERS.value <= 32_768  # the most that a Gateway may have
+
+
 def test_reasons_are_valid_in_the_api():
     """`metav1.Condition` requires a reason in CamelCase."""
     reasons = [reason for _, reason in gw.CONNECTION.values()] + [
