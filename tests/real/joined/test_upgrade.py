@@ -1,12 +1,15 @@
 """From the last release to this checkout, and back."""
 
 import re
+import time
+from contextlib import ExitStack
 
 import pytest
 
 from tests.real import sample
-from tests.real.clusters import SYSTEM, at_once
+from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm
+from tests.real.joined import many
 from tests.real.joined.later import expect_new_service
 from tests.real.joined.streams import DENIED, Stream, contexts, streaming
 from tests.real.joined.subsets import VERSIONED, expect_v1_of, routed_to_v1
@@ -66,6 +69,35 @@ def test_from_the_last_release_and_back(apart, tmp_path):
                 at_once(_roll_back, clusters)
                 expect_new_service(apart)
                 expect_v1_of(east, east, west)
+
+
+@pytest.mark.skipif(not LAST_IMAGE, reason=f"needs LAST_IMAGE, the image of commit {LAST}")
+def test_with_500_services_behind_waypoints(apart, tmp_path):
+    """Here the known races of ztunnel count too."""
+    east, west, north = apart.clusters
+    _join_with(apart, LAST, LAST_IMAGE, tmp_path)
+    hosts = list(map(shop.ordinary, many.SERVICES))
+    with many.own_accounts(apart), waypoints(apart.clusters), ExitStack() as undo:
+        undo.callback(many.delete, apart)
+        many.create(apart, shop.EVERYWHERE | shop.BEHIND_WAYPOINT)
+        many.until_all_answer(east, hosts)
+        at_once(many.until_at_rest, apart.clusters)
+        with streaming({"all": Stream(east, hosts, contexts(west, north), rate=15)}) as streams:
+            began = time.monotonic()
+            apart.run(f"{JOIN} --image {NEW_IMAGE} --no-link-joined <<< y")
+            at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), apart.clusters)
+            print(f"\nthe upgrade took {time.monotonic() - began:.0f} s")
+            at_once(many.until_at_rest, apart.clusters)
+            until(lambda: len(streams.calls(began)["all"]) >= 3_000, "3,000 calls were made", 300, pause=5)
+            calls = streams.calls(began)["all"]
+        evicted = [
+            event["involvedObject"]["name"]
+            for cluster in apart.clusters
+            for event in cluster.items("event", "--all-namespaces", "--field-selector=reason=Preempted")
+        ]
+    print(f"{len(calls)} calls; failed: {calls.failed()}; evicted Pods: {evicted}")
+    assert calls.answering() == contexts(west, north)
+    assert len(calls.failed()) <= len(calls) * 5 / 3_000
 
 
 def _has_entries(cluster, prefix):
