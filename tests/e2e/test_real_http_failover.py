@@ -348,4 +348,4 @@ def test_two_waypoints_never_pass_a_request_back_and_forth(mesh):
     assert (answer, west.requests("circle") - before) == ("no healthy upstream 503", 0)
     for cluster in pods:
         status = mesh.shells[cluster].run("kubectl get service circle -n shop --output json")
-        assert "WaypointsInSeries" in status
+        assert "WaypointTakenForCaller" in status, "the policy of the waypoints names a caller"
