@@ -78,6 +78,8 @@ async def test_istiod_keeps_its_own_rule_through_all_printed_values(istio, tmp_p
         return printed_values((await peerd(*words, config=config, code=code)).output)
 
     (usual,) = await upgrade()
+    assert "serviceScopeConfigs" not in "".join(await advice(*JOIN)), "nobody uses a takeover yet"
+    await paste("kubectl label namespace default solo.io/service-takeover=true", config)
     assert await upgrade(*await advice(*JOIN)) == (usual, *TAKEOVER_RULES)
     assert await advice(*JOIN) == []
 
