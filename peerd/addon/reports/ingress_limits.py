@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from peerd.addon.routing.backends import takes_tunnel
 from peerd.addon.routing.decision import IstiodRouting
-from peerd.derive.attachments.ingresses import GatewayPods, Ingresses
+from peerd.derive.attachments.ingresses import GatewayPods, Ingresses, sends_ingresses_to_waypoint
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
@@ -59,12 +59,13 @@ class IngressLimits:
         if not (gateways := self._ingresses.that_route_to(ctx, host)):
             return
         where, guarded = (info.where, ATTACHED_FIELD), info.service.has_waypoint
-        far = [to for to in self._called(ctx, info, host) if takes_tunnel(to)]
+        far = [(to, key) for to, key in self._called(ctx, info, host) if takes_tunnel(to)]
         unable = {str(pods) for pods in gateways if not calls_other_networks(dict(pods.labels))}
-        key = f"{info.object.namespace}/{host}"
-        if unable and (called := [to for to in far if not self._is_kept_away(ctx, to, key)]):
+        if unable and (called := [to for to, key in far if not self._is_kept_away(ctx, to, key)]):
             yield IngressProblem.IngressMissesPeers(*where, some_of(unable), host, _clusters(called))
-        bridged = [to for to in far if to.bridge_of_envoys(behind_our_waypoint=guarded) is Way.FROM_SIDECARS]
+        bridged = [
+            to for to, _ in far if to.bridge_of_envoys(behind_our_waypoint=guarded) is Way.FROM_SIDECARS
+        ]
         if bridged and INGRESS_TAKES_BRIDGE.affects_any(istiod_versions(ctx.get(self._flags, ONLY))):
             names = some_of(set(map(str, gateways)))
             yield IngressProblem.IngressTakesBridge(*where, names, host, _clusters(bridged))
@@ -77,13 +78,16 @@ class IngressLimits:
             for each in (backend.dangers if backend else ())
         )
 
-    def _called(self, ctx: Context, info: ServiceInfo, host: str) -> list[Import]:
-        """With `ingress-use-waypoint`, a gateway calls our waypoint, and the peers that stand in for it."""
-        guarded = info.service.has_waypoint
-        if guarded and info.service.ingress_use_waypoint:
+    def _called(self, ctx: Context, info: ServiceInfo, host: str) -> list[tuple[Import, str]]:
+        """Return the peers that a gateway calls, each with the key of the hostname that has their endpoints.
+
+        With `ingress-use-waypoint`, it calls our waypoint, and the peers that stand in for that.
+        """
+        if sends_ingresses_to_waypoint(info):
             return self._routing.waypoints.failovers(ctx, info)
-        imports = self._names.offers_of(ctx, f"{info.object.namespace}/{host}")
-        return [to for to in imports if to.admits_envoys(behind_our_waypoint=guarded)]
+        key, guarded = f"{info.object.namespace}/{host}", info.service.has_waypoint
+        imports = self._names.offers_of(ctx, key)
+        return [(to, key) for to in imports if to.admits_envoys(behind_our_waypoint=guarded)]
 
 
 def _clusters(imports: list[Import]) -> str:

@@ -27,9 +27,14 @@ class IstiodDangers(Dangers):
     """*merged* has the services that istiod merges with peers."""
 
     def __init__(
-        self, engine: Engine, given: GivenWorkloads, facts: RoutingFacts, merged: Collection[str, ServiceInfo]
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        facts: RoutingFacts,
+        merged: Collection[str, ServiceInfo],
+        waypoints: PeerWaypoints,
     ) -> None:
-        self._merged = merged
+        self._merged, self._waypoints = merged, waypoints
         self._other_ports = engine.derive(
             "links to other ports", given.gateways.remote, self._other_port, joined=(given.inputs.views,)
         )
@@ -60,7 +65,8 @@ class IstiodDangers(Dangers):
         if not (takes_tunnel(to) and to.admits_envoys(behind_our_waypoint=has_waypoint)):
             return
         gateways = self._facts.ingresses.of_owner(ctx, own, name.host)
-        if unable := {str(pods) for pods in gateways if not calls_other_networks(dict(pods.labels))}:
+        callers = gateways | self._waypoints.ingresses_of(ctx, f"{name.namespace}/{name.host}")
+        if unable := {str(pods) for pods in callers if not calls_other_networks(dict(pods.labels))}:
             cause = f"gateway {some_of(unable)} cannot call other networks"
             yield Danger(
                 cause, f"its Pods have the label {INGRESS_LABEL}", Proxies.ENVOYS, stops_subsets=True
@@ -89,9 +95,8 @@ class IstiodBackends(Backends):
         waypoints: PeerWaypoints,
     ) -> None:
         self.merged, self._waypoints = merged, waypoints
-        super().__init__(
-            engine, given, facts, IstiodDangers(engine, given, facts, merged), facts.outbound.blocked
-        )
+        dangers = IstiodDangers(engine, given, facts, merged, waypoints)
+        super().__init__(engine, given, facts, dangers, facts.outbound.blocked)
 
     def _verdict(
         self, ctx: Context, to: Import, key: str, mismatch: Mismatch, *, sidecars: bool

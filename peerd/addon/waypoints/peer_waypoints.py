@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from itertools import chain, product
 
 from peerd.addon.waypoints.canaries import is_canary
-from peerd.derive.attachments.ingresses import Ingresses
+from peerd.derive.attachments.ingresses import GatewayPods, Ingresses, sends_ingresses_to_waypoint
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.waypoint_rules import WaypointRules
@@ -56,6 +56,8 @@ class PeerWaypoints:
         self._steering, self._ingresses = steering, ingresses
         bindings = engine.derive_many("services of shared waypoints", self._hostnames, self._bindings)
         self._guarded = engine.index("services that a waypoint guards", bindings, lambda key, _info: key[:1])
+        entering = engine.derive("ingress gateways of services of shared waypoints", bindings, self._entering)
+        self._entered = engine.index("ingress gateways of a waypoint", entering, lambda key, _pods: key[:1])
         self._would_relay = exports.relays.would_relay
         self._bypassed = engine.derive(
             "waypoints that ours may bypass",
@@ -112,14 +114,23 @@ class PeerWaypoints:
             self._unguarded_by(ctx, imported.origin.peer, key) or self._relaying_parents(ctx, imported)
         )
 
-    def failovers(self, ctx: Context, info: ServiceInfo) -> list[Import]:
-        """Return the peers' waypoints that may take the requests of a local service's waypoint."""
+    def failovers(self, ctx: Context, info: ServiceInfo) -> list[tuple[Import, str]]:
+        """Return the peers' waypoints that may stand in for a local service's, each with the key of ours."""
         return [
-            imported
+            (imported, key)
             for key in self._exports.services_of_waypoints(ctx, info)
             for imported in self._names.imports_of(ctx, key)
             if not self.loses_policy(ctx, imported, key)
         ]
+
+    def ingresses_of(self, ctx: Context, key: str) -> set[GatewayPods]:
+        """Return the gateways that call the shared waypoint *key*, by the routes of its services' owners."""
+        return {pods for gateways in ctx.find(self._entered, key) for pods in gateways}
+
+    def _entering(self, ctx: Context, _key: object, info: ServiceInfo) -> frozenset[GatewayPods] | None:
+        if not sends_ingresses_to_waypoint(info):
+            return None
+        return frozenset(self._ingresses.routed_by_owner(ctx, info, info.service.hostname)) or None
 
     def _waits_for_grant(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> bool:
         """Return whether both clusters have a waypoint, and some local Envoy may not bypass the peer's."""
@@ -257,7 +268,9 @@ class PeerWaypoints:
     def _bindings(self, ctx: Context, key: str, info: ServiceInfo) -> dict[tuple[str, str], ServiceInfo]:
         """Return a local service under each of its waypoints whose own Service is global."""
         if info.source == SERVICE and not info.service.addresses:
-            return {}  # the callers of a headless Service dial its Pods
+            routes, host = self._names.traffic.ingress_routes, info.service.hostname
+            if not (sends_ingresses_to_waypoint(info) and ctx.find(routes, host)):
+                return {}  # all other callers of a headless Service dial its Pods
         waypoints = self._exports.services_of_waypoints(ctx, info)
         return {(waypoint, key): info for waypoint in waypoints if ctx.get(self._names.names, waypoint)}
 

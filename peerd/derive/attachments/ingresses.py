@@ -60,8 +60,10 @@ class Ingresses:
 
     def of_owner(self, ctx: Context, info: ServiceInfo, host: str) -> set[GatewayPods]:
         """Return the gateways that choose among the endpoints of *host* by a route of the Service's owner."""
-        if info.service.has_waypoint and info.service.ingress_use_waypoint:
-            return set()
+        return set() if sends_ingresses_to_waypoint(info) else self.routed_by_owner(ctx, info, host)
+
+    def routed_by_owner(self, ctx: Context, info: ServiceInfo, host: str) -> set[GatewayPods]:
+        """Return the gateways for which the Service's owner has a route to *host*."""
         routes = self._traffic.from_owner(ctx, info, ctx.find(self._routes, host))
         return self.that_run(ctx, sorted({to for route in routes for to in route.gateways}))
 
@@ -96,6 +98,11 @@ def _leads_to(_key: str, route: TrafficObject) -> list[str]:
     """Return each backend of a gateway's route as `host` and as `host:port`."""
     backends = route.backends if route.gateways else ()
     return sorted({each for to in backends if to.weight for each in (to.host, f"{to.host}:{to.port}")})
+
+
+def sends_ingresses_to_waypoint(info: ServiceInfo) -> bool:
+    """Return whether ingress gateways choose among the endpoints of a service's waypoint, not its own."""
+    return info.service.has_waypoint and info.service.ingress_use_waypoint
 
 
 def runs_envoy(shape: PodShape) -> bool:

@@ -8,7 +8,7 @@ from peerd.model.kube.attached import ISTIO_GATEWAY
 from tests.support.builders.attached import attached, labelled, route, waypoint
 from tests.support.builders.drafts import BY_RULE, EAST, WEST, Draft
 from tests.support.builders.kube_objects import pod, service
-from tests.support.rigs.addon import GUARDED, ORDINARY, istiods_of, mesh_of, ours
+from tests.support.rigs.addon import GUARDED, ORDINARY, for_envoys, istiods_of, mesh_of, ours
 from tests.support.rigs.clusters import put, put_all
 from tests.support.rigs.drafted import Drafted
 from tests.support.rigs.routing import HOST, SERVICE, change, notes
@@ -16,6 +16,8 @@ from tests.support.rigs.tenants import gateway_with_hop
 
 MANAGED = "gateway.istio.io/managed"
 FIX = {MANAGED: "istio.io-gateway-controller"}
+BOUND = {"istio.io/use-waypoint": "waypoint"}
+THROUGH_WAYPOINT = BOUND | {"istio.io/ingress-use-waypoint": "true"}
 BOTH = {"IngressLacksLabel", "IngressMissesPeers"}
 
 
@@ -105,15 +107,47 @@ def test_an_ingress_that_istiod_sends_over_the_bridge_is_reported():
     assert not reported(mesh)
 
 
-def test_a_gateway_that_uses_our_waypoint_is_reported_while_a_peer_stands_in_for_that():
-    draft, clusters, bound = Draft("shop", 0), Drafted([WEST]), {"istio.io/use-waypoint": "waypoint"}
+def behind_shared_waypoint(**options):
+    """Both clusters share their waypoint, and a Service whose ingress gateways use it."""
+    draft, clusters = Draft("shop", 0), Drafted([WEST])
     for site in (EAST, WEST):
         draft.waypoint(site, BY_RULE)
-        draft.service(site, "reviews", BY_RULE | bound | {"istio.io/ingress-use-waypoint": "true"})
+        draft.service(site, "reviews", BY_RULE | THROUGH_WAYPOINT, **options)
         draft.pods(site)
     clusters.show([draft])
-    clusters.east.apply([proxy(), gateway(istio="ingress"), *put_all(virtual("public"))])
+    return draft, clusters
+
+
+def stand_ins(clusters):
+    return for_envoys(clusters.east, "waypoint.shop.svc.cluster.local", 15008)
+
+
+@pytest.mark.parametrize("options", [{}, {"clusterIP": "None"}], ids=["with an address", "headless"])
+def test_a_gateway_without_the_label_gets_no_waypoint_of_a_peer_while_ours_is_ready(options):
+    draft, clusters = behind_shared_waypoint(**options)
+    clusters.east.apply([proxy(), gateway(istio="ingress")])
+    assert stand_ins(clusters)
+    clusters.east.apply(put_all(virtual("public")))
+    assert (stand_ins(clusters), reported(clusters)) == ({}, {"IngressLacksLabel"})
+    clusters.east.apply([proxy(FIX)])
+    assert stand_ins(clusters)
+
+    clusters.east.apply([proxy()])
+    draft.members[EAST].remove(*draft.selected(EAST, "waypoint"))
+    clusters.show([draft])
+    assert stand_ins(clusters), "the other callers still fail over"
     assert reported(clusters) == BOTH
-    draft.service(EAST, "unshared", bound)
+    draft.service(EAST, "unshared", BOUND)
     clusters.show([draft])
     assert reported(clusters) == {"IngressLacksLabel"}
+
+
+def test_no_peer_stands_in_for_a_waypoint_by_which_a_gateway_calls_an_unshared_headless_service():
+    draft, clusters = behind_shared_waypoint()
+    draft.service(EAST, "unshared", THROUGH_WAYPOINT, clusterIP="None")
+    clusters.show([draft])
+    clusters.east.apply([proxy(FIX), gateway(istio="ingress")])
+    assert stand_ins(clusters), "without a route, all callers dial the Pods"
+    clusters.east.apply(put_all(virtual("public", host="unshared")))
+    assert not stand_ins(clusters)
+    assert "WaypointHasNoStandIn" in clusters.east.codes("Service/shop/waypoint")
