@@ -8,8 +8,10 @@ import time
 import pytest
 
 from peerd.model.address import Workload
+from peerd.model.istio_faults import DEAF_AFTER_REMOVAL, IGNORES_LATE_CLUSTERS
 from tests.support.builders.kube_objects import SYSTEM, kube_object, pod
 from tests.support.rigs.bare_istiod import Istiod, create, needs_istiod, remote_secret
+from tests.support.rigs.bare_istiod.istiod import release
 from tests.support.rigs.mirroring import mirroring
 from tests.support.waiting import background, until
 
@@ -68,6 +70,15 @@ def add_pod(rig, number):
     rig.west.api.admin.create(pod(f"web-{number}", "web", f"10.244.3.{number}"))
 
 
+async def until_it_was_woken(rig, istiod):
+    await until(lambda: len(rig.kubeconfigs()) == 3, what="the empty cluster comes", seconds=90, pause=0.5)
+    await until(lambda: len(rig.kubeconfigs()) == 2, what="it goes", seconds=90, pause=0.5)
+    await asyncio.sleep(3)
+    _, removal, since_removal = istiod.log.read_text().rpartition("Deleting cluster_id=peerd-wake")
+    assert removal, "istiod has not begun to remove the empty cluster"
+    assert "Number of remote clusters: 2" in since_removal, "istiod would miss the Secret's next changes"
+
+
 async def test_an_istiod_that_gave_up_waiting_gets_west_and_keeps_it_while_credentials_change(rig, istiod):
     first = await rig.start("east-0")
     await until(rig.kubeconfigs, pause=0.5)
@@ -78,12 +89,11 @@ async def test_an_istiod_that_gave_up_waiting_gets_west_and_keeps_it_while_crede
     second = await rig.start("east-1")
     await rig.service.start()
     await until_weight(istiod, 2, "after peerd's start")
-    await until(lambda: len(rig.kubeconfigs()) == 3, what="the empty cluster comes", seconds=90, pause=0.5)
-    await until(lambda: len(rig.kubeconfigs()) == 2, what="it goes", seconds=90, pause=0.5)
-    await asyncio.sleep(3)
-    _, removal, since_removal = istiod.log.read_text().rpartition("Deleting cluster_id=peerd-wake")
-    assert removal, "istiod has not begun to remove the empty cluster"
-    assert "Number of remote clusters: 2" in since_removal, "istiod would miss the Secret's next changes"
+    if IGNORES_LATE_CLUSTERS.affects(release()):
+        await until_it_was_woken(rig, istiod)
+    else:
+        await asyncio.sleep(5)
+        assert "peerd-wake" not in istiod.log.read_text()
     await until_it_follows_entries(rig, istiod)
     create(rig.east.api, ISTIOD)
     assert "IstiodNeedsRestart" not in str(await second.debug("diagnostics"))
@@ -92,7 +102,8 @@ async def test_an_istiod_that_gave_up_waiting_gets_west_and_keeps_it_while_crede
         await rig.until_mirror(second, ids={"west": 1}, settled=True, replaced="now")
         add_pod(rig, 3)
         await until_weight(istiod, 3, "after the move")
-    assert "IstiodNeedsRestart" in str(await second.debug("diagnostics"))
+    is_warned = "IstiodNeedsRestart" in str(await second.debug("diagnostics"))
+    assert is_warned == DEAF_AFTER_REMOVAL.affects(release())
 
 
 async def test_istiod_keeps_west_through_replicas_that_stop_go_silent_or_know_less(rig, istiod):

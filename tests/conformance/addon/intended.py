@@ -202,16 +202,9 @@ def _subsets_of_sidecars(case):
 
 @difference("A peer that lacks one of our ports")
 def _fewer_ports(case):
-    """It stands by if it lacks our first port, or if the clusters with all ports have as many Pods."""
-    ours = list(case.ports(EAST))
-    if case.caller != ZTUNNEL or not case.ready(EAST):
-        return
-    case.drop(lambda site: ours[0] not in case.ports(site))
-    serving = [site for site in (EAST, *PEERS) if ours and ours[0] in case.ports(site)]
-    lacking = [site for site in serving if set(ours) - case.ports(site).keys()]
-    leaving = sum(len(case.ready(site)) for site in lacking)
-    if leaving <= sum(len(case.ready(site)) for site in serving if site not in lacking):
-        case.drop(lambda site: site in lacking)
+    """It stands by while a Pod of ours is ready. No mesh here lacks only a port for metrics."""
+    if case.caller == ZTUNNEL and case.ready(EAST):
+        case.drop(lambda site: case.ports(EAST).keys() - case.ports(site).keys())
 
 
 @difference("A port with another name in a peer")

@@ -21,6 +21,7 @@ from envoy.service.discovery.v3.discovery_pb2 import DeltaDiscoveryRequest
 from peerd.derive.istiod_flags import installed_flags
 from peerd.model.address import Service, Workload
 from peerd.model.resource import ADDRESS, CLUSTER, ENDPOINT
+from peerd.model.versions import Version, numbers
 from peerd.xds.core.address import decode_address
 from tests.support.apiserver import ApiServer
 from tests.support.builders.kube_objects import NODE, SYSTEM
@@ -30,6 +31,7 @@ from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import PATIENCE, eventually
 
 _CHECKOUT = os.environ.get("PEERD_TEST_ISTIO", "")
+_PROGRAM = Path(_CHECKOUT).absolute() / "out/pilot-discovery"
 needs_istiod = pytest.mark.skipif(not _CHECKOUT, reason="set PEERD_TEST_ISTIO=/path/to/checkout")
 
 MESH = {
@@ -45,6 +47,11 @@ ENVIRONMENT = {
     "POD_NAME": "istiod",
     "CLOUD_PLATFORM": "none",  # istiod must not look for a cloud's metadata server
 }
+
+
+def release() -> Version:
+    """Return the release with which istiod was built. A plain `go build` gives it none."""
+    return numbers(subprocess.check_output([_PROGRAM, "version", "--short"], text=True))
 
 
 def arguments(kubeconfig: Path, cluster: str, mesh: Path, ports: Sequence[int]) -> list[str]:
@@ -81,8 +88,7 @@ class Istiod:
         self.http, self.plain, _, self._monitoring = ports = unused_ports(4)
         config = root / f"mesh-{cluster}.yaml"
         config.write_text(yaml.safe_dump({**MESH, **(mesh or {})}))
-        program = Path(_CHECKOUT).absolute() / "out/pilot-discovery"
-        self._command = [program, *arguments(api.kubeconfig(), cluster, config, ports)]
+        self._command = [_PROGRAM, *arguments(api.kubeconfig(), cluster, config, ports)]
         self._flags = {**ENVIRONMENT, **installed_flags(), **(flags or {})}
         self._metadata = {
             "CLUSTER_ID": cluster,
