@@ -1,10 +1,10 @@
 # syntax=docker/dockerfile:1
 # The image of peerd, for each platform that has Python and the pinned wheels (amd64, arm64).
-FROM python:3.14-slim AS build
+FROM python:3.15-slim AS build
 COPY . /src
 RUN /src/image/install.sh /src /opt/peerd
 
-FROM python:3.14-slim
+FROM python:3.15-slim
 COPY --from=build /opt/peerd /opt/peerd
 # An unprivileged user. It can write only to mounted volumes.
 USER 65532:65532

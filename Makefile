@@ -1,4 +1,4 @@
-# The project's own commands. `make demo` and `make test` need only Python 3.11+ and make.
+# The project's own commands. `make demo` and `make test` need only Python 3.15 and make.
 SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -c
 PYTHON ?= python3
@@ -256,10 +256,10 @@ pictures: $(STAMP)  ## draw the manual's diagrams and the dashboard, with Graphv
 bench: $(STAMP)  ## `make bench` lists the benchmarks, `make bench NAME=x` runs one
 	@$(BIN)/python -m bench $(NAME)
 
-LOCK = $$tools/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-annotate \
+LOCK = $$tools/bin/uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-annotate \
 	--custom-compile-command "make lock"
 lock:  ## write the versions and hashes that the image installs
-	tools=$$(mktemp -d) && trap 'rm -rf $$tools' EXIT && $(PYTHON) -m venv $$tools && $$tools/bin/pip install --quiet uv==0.13.15 && \
+	tools=$$(mktemp -d) && trap 'rm -rf $$tools' EXIT && $(PYTHON) -m venv $$tools && $$tools/bin/pip install --quiet uv==0.14.1 && \
 	$(LOCK) pyproject.toml --extra aws --constraint requirements.txt --output-file image/requirements.txt && \
 	echo setuptools | $(LOCK) - --output-file image/build-requirements.txt
 

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from envoy.config.bootstrap.v3.bootstrap_pb2 import Bootstrap
 from envoy.extensions.filters.network.tcp_proxy.v3.tcp_proxy_pb2 import TcpProxy
@@ -25,8 +25,6 @@ from tests.support.builders import manifests
 from tests.support.rigs.installed.ambient import REDIRECT
 from tests.support.rigs.installed.network import Internet, Network, Place, ip
 from tests.support.waiting import eventually
-
-T = TypeVar("T")
 
 PEERD = str(Path(sys.executable).with_name("peerd"))
 _PODS = ("client", "near", "far", "wide-client", "wide", "tcp-proxy", "istio")
@@ -48,7 +46,7 @@ class Envoy(NamedTuple):
     pid: int
 
 
-def until(look: Callable[[], T], what: str) -> T:
+def until[T](look: Callable[[], T], what: str) -> T:
     def try_once() -> T | None:
         with suppress(OSError):
             return look()
@@ -207,7 +205,7 @@ def widen_send_buffers(pid: int) -> None:
     subprocess.run(["nsenter", f"--target={pid}", "--net", "sh", "-c", script], check=True)
 
 
-def inside(place: Place, work: Callable[[], T]) -> T:
+def inside[T](place: Place, work: Callable[[], T]) -> T:
     async def call() -> T:
         return work()
 

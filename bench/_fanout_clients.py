@@ -20,7 +20,7 @@ LARGE = 100_000
 class Client:
     """One stream. It answers every response."""
 
-    def __init__(self, load: "Load", channel: GrpcChannel) -> None:
+    def __init__(self, load: Load, channel: GrpcChannel) -> None:
         self._load = load
         self._channel = channel
 

@@ -210,7 +210,7 @@ class Peers:
                     await beats.receive()
                     async with asyncio.timeout(1.0):
                         await stream.receive()
-            except (StreamClosed, TimeoutError):
+            except StreamClosed, TimeoutError:
                 await channel.close()
 
 

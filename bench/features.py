@@ -233,7 +233,7 @@ async def _compare(figures: Figures, root: Path, seed: int, other: Path) -> None
             async with AsyncExitStack() as running:
                 starts = (each.running("addon", _program(checkout)) for each in clusters)
                 peerds = [await running.enter_async_context(each) for each in starts]
-                await asyncio.gather(*map(Cluster.settle, clusters, peerds))
+                await asyncio.gather(*map(Cluster.settle, clusters, peerds, strict=True))
                 for name in ("status", "check", "explain") * _COMPARED_READS:
                     line = f"{_COMMANDS[name][0]} --contexts c0,c1,c2 --kubeconfig {file}"
                     samples[name, checkout].append(await _run_command(line, "c2", checkout))

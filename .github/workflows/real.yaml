@@ -79,7 +79,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends python3-venv prometheus
       # The tests make network namespaces, which needs root.

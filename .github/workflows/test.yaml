@@ -21,14 +21,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-python@v6
         with:
-          python-version: |
-            3.11
-            3.15
-            3.14
+          python-version: "3.15"
       - uses: actions/cache@v5
         with:
           path: |

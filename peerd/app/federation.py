@@ -306,7 +306,7 @@ class Federation:
         """Send the exports of a commit to peers, and apply the links that the commit changed."""
         info = commit.info
         if info is not None:
-            capabilities = (CAPABILITY,) if self._automatic else ()
+            capabilities: tuple[str, ...] = (CAPABILITY,) if self._automatic else ()
             if self._config.shares_view:
                 capabilities = (*capabilities, VIEW_CAPABILITY)
             self.info = msgspec.structs.replace(

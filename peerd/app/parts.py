@@ -85,12 +85,12 @@ class Parts:
     network: Network = field(default_factory=SystemNetwork)
     resolve: Callable[[str], Awaitable[list[str]]] = resolve_host
     """Returns the addresses of a host name."""
-    kube: "Kube | None" = None
+    kube: Kube | None = None
     """The API server, if the objects come from one."""
     disk: Disk = field(default_factory=Disk)
     pod: str = field(default_factory=lambda: os.environ.get("POD_NAME", ""))
     """The name of the Pod in which this peerd runs, if it runs in one."""
-    inventories: "tuple[Inventory, ...]" = ()
+    inventories: tuple[Inventory, ...] = ()
     memory_problems: Callable[[], tuple[Diagnostic, ...]] = tuple
     """Returns a warning while the process is near its memory limit."""
     memory_bytes: Callable[[], int] = int

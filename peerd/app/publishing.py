@@ -128,7 +128,7 @@ class Publishing:
                     self.objects, self._config.system_namespace, name, self._clock.time()
                 ):
                     return False
-        except (ApiError, ApiUnreachableError):
+        except ApiError, ApiUnreachableError:
             return False  # the Lease cannot be read, so assume that the revision still runs
         return True
 

@@ -22,6 +22,8 @@ from peerd.operate.check.facts import Mesh
 from peerd.operate.check.gather import gather_all
 from peerd.operate.lost_access import lost_access
 from peerd.operate.upgrade_closures import upgrade_closures
+lazy from peerd.cli.join import read_values  # only --precheck needs the many modules of `join`
+lazy from peerd.operate.join import precheck, site
 
 _EXAMPLES = """\b
 Examples:
@@ -127,10 +129,7 @@ async def check(
 
 
 def _prepare_join(session: Session, image: str, values: IO[bytes] | None) -> Callable[..., Awaitable[Mesh]]:
-    """Return the function that tries the plan of `peerd join`. Most runs do without its many modules."""
-    from peerd.cli.join import read_values  # noqa: PLC0415
-    from peerd.operate.join import precheck, site  # noqa: PLC0415
-
+    """Return the function that tries the plan of `peerd join`."""
     given, name = (read_values(values), values.name) if values else (None, "")
     options = site.Options(lambda _: None, session.kubeconfig, image=image, values=given)
     return partial(precheck.with_join, options=options, values_file=name)

@@ -53,7 +53,7 @@ def options(command: Callable[..., Any]) -> Callable[..., Any]:
     )(command)
 
 
-def _type_of(setting: Setting) -> "click.ParamType[Any] | None":
+def _type_of(setting: Setting) -> click.ParamType[Any] | None:
     if setting.kind == "list" or setting.name == "source":
         return ListText()
     return click.Path() if setting.metavar in {"FILE", "DIR"} else None

@@ -306,8 +306,7 @@ async def _run_until_end(companion: Companion) -> int:
     try:
         code = await companion.envoy_ended()
     except asyncio.CancelledError:
-        # Before Python 3.11.3, time-outs do not work in a task that was cancelled.
-        await asyncio.ensure_future(companion.stop())
+        await companion.stop()
         return 0
     finally:
         await cancel_all(renewal)

@@ -315,7 +315,7 @@ async def leave(
     try:
         clusters = await session.open(contexts + peers)
         leaving = [await read_for_leave(each, options) for each in clusters if each.context not in peers]
-    except (ApiError, ApiUnreachableError, CredentialsError):
+    except ApiError, ApiUnreachableError, CredentialsError:
         if peers and not lost:
             say(f"Note: {FORGET}", error=True)
         raise

@@ -5,6 +5,8 @@ from click.shell_completion import get_completion_class
 
 from peerd import __version__
 from peerd.cli.lazy_group import LazyGroup
+lazy from peerd.cli.repeats import settle_repeats  # `--help` needs only click
+lazy from peerd.model.printable import printable
 
 _HELPS = {
     "check": "Check clusters in detail, before or after `join`.",
@@ -42,8 +44,6 @@ class _Commands(LazyGroup):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         name, command, arguments = super().resolve_command(ctx, args)
         if command is not None and not ctx.resilient_parsing:
-            from peerd.cli.repeats import settle_repeats  # noqa: PLC0415 (`--help` needs only click)
-
             arguments = settle_repeats(ctx, command, arguments)
         return name, command, arguments
 
@@ -51,8 +51,6 @@ class _Commands(LazyGroup):
         try:
             return super().invoke(ctx)
         except click.ClickException as error:
-            from peerd.model.printable import printable  # noqa: PLC0415 (as above)
-
             error.message = printable(error.message, keep="\n")  # type: ignore[misc] # final by its type only
             raise
         except (KeyboardInterrupt, click.Abort) as error:

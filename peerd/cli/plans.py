@@ -28,7 +28,7 @@ class DryRun(Record, frozen=True):
     has_exit_code: bool
 
     @classmethod
-    def of(cls, output: str | None, *, dry_run: bool, exit_code: bool) -> "DryRun | None":
+    def of(cls, output: str | None, *, dry_run: bool, exit_code: bool) -> DryRun | None:
         if not dry_run and (exit_code or output == JSON):
             fail(f"{'--exit-code' if exit_code else '--output json'}: can be used only with --dry-run")
         return cls(output == JSON, exit_code) if dry_run else None

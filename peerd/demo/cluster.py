@@ -225,7 +225,7 @@ def first_ephemeral() -> int:
     """Return the lowest port that the OS may assign automatically to a connection or listener."""
     try:
         return int(_RANGE.read_text("ascii").split()[0])
-    except (OSError, ValueError, IndexError):  # not Linux
+    except OSError, ValueError, IndexError:  # not Linux
         return _USUAL
 
 

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.model.keys import REVISION, TLS_MODE, TUNNEL
@@ -67,8 +67,6 @@ def is_true(value: str) -> bool:
     return value in {"1", "t", "T", "TRUE", "true", "True"}
 
 
-V = TypeVar("V")
-
 # A namespace, and the labels that its workloads must have.
 Selection = tuple[str, Labels]
 
@@ -93,7 +91,7 @@ class _SameKeys:
         return self.by_value[place].get(value, {})
 
 
-class SelectorIndex(Collection[_Asked, None], Generic[V]):
+class SelectorIndex[V](Collection[_Asked, None]):
     """Finds the records (Services, policies) that select the labels of a workload.
 
     A namespace may have thousands of workloads and selectors, but selectors use few different sets of label

@@ -21,7 +21,7 @@ class Caller(Record, frozen=True):
     is_dropped: bool = False  # a NetworkPolicy on the way here drops its connection
 
     @classmethod
-    def of(cls, workload: Workload, view: View) -> "Caller":
+    def of(cls, workload: Workload, view: View) -> Caller:
         identity = identity_of(workload)
         if view.from_objects:
             identity = SpiffeId("", identity.namespace, identity.service_account)

@@ -48,7 +48,7 @@ class View:
             for tree in trees
         }
 
-    def of_backend(self, host: str) -> "View":
+    def of_backend(self, host: str) -> View:
         """Return the view of the same cluster for a route's backend, or this one if peerd was not asked."""
         if host not in self.backends:
             return self

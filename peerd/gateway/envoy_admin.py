@@ -5,6 +5,9 @@ import contextlib
 import re
 from pathlib import Path
 
+lazy import aiohttp  # 10 MiB in every gateway Pod, needed only for its shutdown
+lazy from yarl import URL
+
 from peerd.gateway.envoy_bootstrap import ADMIN_SOCKET
 from peerd.gateway.envoy_overload import STOPPING_FILE
 from peerd.gateway.envoy_secrets import write
@@ -21,9 +24,6 @@ class AdminError(Exception):
 
 async def ask(directory: Path, method: str, path: str) -> str:
     """Return the body of Envoy's answer. Raises AdminError after a timeout or a status other than 200."""
-    import aiohttp  # noqa: PLC0415 (10 MiB in every gateway Pod, needed only for its shutdown)
-    from yarl import URL  # noqa: PLC0415
-
     address = URL(f"http://envoy{path}", encoded=True)
     try:
         async with (

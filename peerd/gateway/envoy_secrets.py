@@ -137,7 +137,7 @@ def read_secret(settings: GatewaySettings) -> tuple[str, str, str] | None:
             certificate["private_key"]["inline_string"],
             roots,
         )
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return None
 
 

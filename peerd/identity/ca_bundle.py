@@ -247,7 +247,7 @@ def issued(issuer: x509.Certificate, below: x509.Certificate) -> bool:
     """Whether *issuer* has issued *below*. This checks the name and the key, but not the validity period."""
     try:
         below.verify_directly_issued_by(issuer)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return False
     return True
 

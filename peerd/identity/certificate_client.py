@@ -21,6 +21,7 @@ from peerd.model.resource import CREATE_CERTIFICATE_METHOD, DecodeError
 from peerd.transport.base import Channel, StreamClosed
 from peerd.transport.named_channel import NamedChannel
 from peerd.transport.tls import uris_of
+lazy from peerd.transport.grpcaio import GrpcChannel  # 16 MiB that only a proxy needs
 
 _VALIDITY_SECONDS = 86_400
 _ANSWER_SECONDS = 60.0  # a CA may have to ask another one, such as Vault
@@ -165,6 +166,4 @@ def ask_over_grpc(applicant: Applicant) -> Channel:
     roots, name = applicant.roots_file, applicant.ca_server_name
     if not any(map(os.environ.get, _PROXY_VARIABLES)):
         return NamedChannel(applicant.ca, roots_file=roots, server_name=name)
-    from peerd.transport.grpcaio import GrpcChannel  # noqa: PLC0415 (16 MiB that only a proxy needs)
-
     return GrpcChannel(applicant.ca, roots=read_file(roots, CA_FILE_BYTES), server_name=name)

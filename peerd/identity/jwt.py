@@ -4,12 +4,13 @@ PyJWT parses tokens and checks their signatures. identity/tokens.py checks the c
 """
 
 import json
+import re
 from hashlib import sha256
 from typing import Any
 
 import msgspec
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
-from jwt import InvalidAlgorithmError, InvalidSignatureError, PyJWS, PyJWTError
+from jwt import InvalidAlgorithmError, InvalidSignatureError, Key, PyJWS, PyJWTError
 from jwt.algorithms import ECAlgorithm
 from jwt.utils import base64url_decode, from_base64url_uint
 
@@ -20,6 +21,7 @@ PublicKey = ec.EllipticCurvePublicKey | rsa.RSAPublicKey
 Keys = dict[str, PublicKey]
 
 _JWS = PyJWS(algorithms=["RS256", "ES256"])
+_ALPHABET = re.compile(r"[\w=.-]*", re.ASCII)
 
 
 class JwtError(ValueError):
@@ -33,6 +35,8 @@ def verify(token: str, keys: Keys) -> dict[str, Any]:
 
     Raises JwtError: not a token, an unsupported algorithm, an unknown key, or a wrong signature.
     """
+    if not _ALPHABET.fullmatch(token):
+        raise JwtError("is not a JSON Web Token: it has characters outside of base64url")
     if any(map(_is_too_deep, token.split(".", 2)[:2])):
         raise JwtError("is not a JSON Web Token: its JSON is nested too deeply")
     try:
@@ -42,10 +46,10 @@ def verify(token: str, keys: Keys) -> dict[str, Any]:
             raise JwtError(f"is signed with key {kid!r}, which is not known here")
         for key in [keys[kid]] if kid else keys.values():
             # The key decides the algorithm, never the token.
-            algorithm = "RS256" if isinstance(key, rsa.RSAPublicKey) else "ES256"
+            bound = Key.load(key, "RS256" if isinstance(key, rsa.RSAPublicKey) else "ES256")
             try:
-                return msgspec.json.decode(_JWS.decode(token, key, [algorithm]), type=dict[str, Any])
-            except (InvalidAlgorithmError, InvalidSignatureError):
+                return msgspec.json.decode(_JWS.decode(token, bound), type=dict[str, Any])
+            except InvalidAlgorithmError, InvalidSignatureError:
                 continue
     except (PyJWTError, msgspec.MsgspecError, UnicodeError) as error:
         raise JwtError(f"is not a JSON Web Token: {error}") from error
@@ -63,7 +67,7 @@ def _is_too_deep(part: str) -> bool:
 def sign(claims: dict[str, Any], key: ec.EllipticCurvePrivateKey) -> str:
     """Return an ES256 token. *key* must be on P-256."""
     payload = json.dumps(claims, separators=(",", ":")).encode()
-    return _JWS.encode(payload, key, "ES256", {"kid": key_id(key.public_key())})
+    return _JWS.encode(payload, Key.load(key, "ES256"), headers={"kid": key_id(key.public_key())})
 
 
 def read_jwks(content: bytes) -> Keys:

@@ -4,7 +4,6 @@ import binascii
 import contextlib
 import re
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -13,7 +12,6 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from peerd.files import text_of
 
-_Loaded = TypeVar("_Loaded")
 CaKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
 MIN_RSA_BITS = 2048
@@ -54,7 +52,9 @@ def readable_revocation_lists(text: bytes) -> tuple[tuple[x509.CertificateRevoca
         return tuple(readable), str(error)
 
 
-def _read_all(text: bytes, label: bytes, name: str, load: Callable[[bytes], _Loaded]) -> tuple[_Loaded, ...]:
+def _read_all[Loaded](
+    text: bytes, label: bytes, name: str, load: Callable[[bytes], Loaded]
+) -> tuple[Loaded, ...]:
     begun, ended = text.count(b"-----BEGIN " + label + b"-----"), text.count(b"-----END " + label + b"-----")
     if begun != ended:
         raise PemError(f"a {name} is cut short: found {begun} BEGIN and {ended} END lines")

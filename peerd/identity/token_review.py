@@ -121,7 +121,7 @@ class TokenReviewVerifier:
             return None
         return kept if self._is_ztunnel(kept.account) else None
 
-    def _answered(self, digest: bytes, done: "asyncio.Future[_Kept]") -> None:
+    def _answered(self, digest: bytes, done: asyncio.Future[_Kept]) -> None:
         del self._asking[digest]
         if done.cancelled() or done.exception() is not None:
             return
@@ -178,7 +178,7 @@ def _left(token: str, now: float) -> float:
     try:
         _, claims, _ = token.split(".")
         return msgspec.json.decode(base64url_decode(claims), type=_Claims).exp - now
-    except (ValueError, msgspec.DecodeError, RecursionError):
+    except ValueError, msgspec.DecodeError, RecursionError:
         return float("inf")
 
 

@@ -106,7 +106,7 @@ def _read(directory: Path) -> tuple[tuple[x509.Certificate, ...], TlsMaterial]:
 def _is_for(certificate: x509.Certificate, host: str) -> bool:
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (x509.ExtensionNotFound, ValueError):
+    except x509.ExtensionNotFound, ValueError:
         return False
     fitting = {host, f"*.{host.partition('.')[2]}"}
     return any(name.lower() in fitting for name in names.get_values_for_type(x509.DNSName))

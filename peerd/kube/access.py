@@ -11,6 +11,8 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 from time import monotonic
 
+lazy from kubernetes_asyncio import client, config  # takes 35 MiB, and a third of a second
+
 from peerd.files import read_file
 from peerd.kube.kubeconfig import CredentialsError, Fields
 from peerd.transport.address import join_address
@@ -87,8 +89,6 @@ def _header(user: Fields) -> str | None:
 
 async def _ask_provider(user: Fields) -> str | None:
     """Let kubernetes_asyncio get or renew the token of an OIDC or GCP user."""
-    from kubernetes_asyncio import client, config  # noqa: PLC0415 (takes 35 MiB, and a third of a second)
-
     alone = {
         "contexts": [{"name": "the", "context": {"cluster": "the", "user": "the"}}],
         "clusters": [{"name": "the", "cluster": {"server": ""}}],

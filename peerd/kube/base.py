@@ -58,7 +58,7 @@ class ApiTransport(Protocol):
     ) -> Response:
         """Send one request; raises ApiUnreachableError. With *protobuf*, the body may be protobuf."""
 
-    def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
+    def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes]]:
         """GET *path* and yield the response as batches of lines. Raises ApiError and ApiUnreachableError."""
         ...
 

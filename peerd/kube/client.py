@@ -26,7 +26,7 @@ class KubeClient:
         self._transport = transport
         self._dry = {"dryRun": "All"} if is_dry else {}
 
-    def dry_run(self) -> "KubeClient":
+    def dry_run(self) -> KubeClient:
         """Return a client whose writes the API server judges and answers, but does not store."""
         return KubeClient(self._transport, is_dry=True)
 

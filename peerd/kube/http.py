@@ -30,6 +30,7 @@ from peerd.kube.login import log_in
 from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 from peerd.model.json_depth import shallow
 from peerd.transport.https import https_context
+lazy from peerd.kube.pod_events import read_status  # commands never ask for protobuf
 
 _RELOAD_SECONDS = 1.0  # the shortest time between two reads of the credentials
 _CONNECT_SECONDS = 10.0
@@ -255,17 +256,17 @@ class HttpTransport:
             if response.content_type == "application/json":
                 answer = shallow(answer)
             elif response.content_type == PROTOBUF and response.status != 200:
-                answer = _status_as_json(answer)
+                answer = read_status(answer)
             return Response(response.status, answer, _retry_after(response))
 
-    async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
+    async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes]]:
         limits = aiohttp.ClientTimeout(total=None, sock_connect=_CONNECT_SECONDS)
         headers = _HEADERS_FOR_PROTOBUF if path == ALL_PODS else _HEADERS
         async with self._open("GET", path, query, headers, limits=limits) as response:
             split = _frames if response.content_type == PROTOBUF else _lines
             if response.status != 200:
                 body = await response.content.read(64 * 1024)
-                body = _status_as_json(body) if split is _frames else body
+                body = read_status(body) if split is _frames else body
                 raise ApiError(f"watch {path}", Response(response.status, body, _retry_after(response)))
             try:
                 async for events in split(response.content.iter_chunked(_PIECE_BYTES), path):
@@ -311,12 +312,6 @@ class HttpTransport:
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             reason = str(error) or type(error).__name__
             raise ApiUnreachableError(f"{self._credentials.host}: {reason}") from error
-
-
-def _status_as_json(protobuf: bytes) -> bytes:
-    from peerd.kube.pod_events import read_status  # noqa: PLC0415 (commands never ask for protobuf)
-
-    return read_status(protobuf)
 
 
 def _abort(response: aiohttp.ClientResponse) -> None:

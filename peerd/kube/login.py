@@ -71,7 +71,7 @@ def _read_answer(raw: bytes, command: str, version: str) -> Fields:
         if status.get("clientCertificateData"):
             pair = {"client-certificate-data": "clientCertificateData", "client-key-data": "clientKeyData"}
             user |= {key: base64.b64encode(status[field].encode()).decode() for key, field in pair.items()}
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         user = {}
     if not user:
         raise ValueError(f"exec {command}: printed no ExecCredential with a token, or a certificate and key")

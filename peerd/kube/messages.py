@@ -1,14 +1,12 @@
 """Decode an API server's lists and watch events. Only the fields needed to follow objects are decoded."""
 
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
 from peerd.kube.base import EXPIRED, Response
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.record import Record, shared
-
-_T = TypeVar("_T")
 
 
 class MalformedResponseError(Exception):
@@ -114,12 +112,12 @@ def read_event(line: bytes) -> Event:
         raise MalformedResponseError(f"a line that is not an event ({error}): {shown!r}") from error
 
 
-def object_in(line: bytes, type_: type[_T]) -> _T:
+def object_in[T](line: bytes, type_: type[T]) -> T:
     """Decode the object of an event; raises msgspec.ValidationError."""
     if type_ not in _objects:
         event = msgspec.defstruct("Event", [("object", type_)], frozen=True, gc=False)
         _objects[type_] = msgspec.json.Decoder(event)
-    found: _T = _objects[type_].decode(line).object
+    found: T = _objects[type_].decode(line).object
     return found
 
 

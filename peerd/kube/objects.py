@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Awaitable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import Resource
@@ -60,9 +60,6 @@ def live_object(tree: Mapping[str, Any]) -> LiveObject:
     return LiveObject(meta.get("uid", ""), meta.get("resourceVersion", ""), tree, is_generated(meta))
 
 
-_T = TypeVar("_T")
-
-
 class ObjectRequests:
     """Sends requests as peerd's field manager, and counts them.
 
@@ -99,7 +96,7 @@ class ObjectRequests:
         request = self._client.delete(ref.resource, ref.namespace, ref.name, uid=uid)
         await self._count(ref, "delete", request)
 
-    async def _count(self, ref: Ref, verb: str, request: Awaitable[_T]) -> _T:
+    async def _count[T](self, ref: Ref, verb: str, request: Awaitable[T]) -> T:
         outcome = "error"
         try:
             answer = await request

@@ -104,7 +104,7 @@ class PermissionsTransport:
                 self._permissions.allowed("create", path)
         return response
 
-    async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
+    async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes]]:
         try:
             async with aclosing(self._transport.stream(path, query=query)) as stream:
                 async for lines in stream:

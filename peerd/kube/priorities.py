@@ -3,11 +3,8 @@
 from collections import OrderedDict
 from collections.abc import Hashable
 from enum import IntEnum
-from typing import Generic, TypeVar
 
 from peerd.model.record import Record
-
-_Item = TypeVar("_Item", bound=Hashable)
 
 
 class Urgency(IntEnum):
@@ -38,22 +35,22 @@ class WritePriority(Record, frozen=True):
 USUAL_PRIORITY = WritePriority()
 
 
-class RoundRobinQueue(Generic[_Item]):
+class RoundRobinQueue[Item: Hashable]:
     """A queue in which peers take turns, and so do the namespaces of each peer. It holds each item once."""
 
     def __init__(self) -> None:
-        self._peers: OrderedDict[str, OrderedDict[str, OrderedDict[_Item, None]]] = OrderedDict()
-        self._places: dict[_Item, tuple[str, str]] = {}
+        self._peers: OrderedDict[str, OrderedDict[str, OrderedDict[Item, None]]] = OrderedDict()
+        self._places: dict[Item, tuple[str, str]] = {}
 
     def __len__(self) -> int:
         return len(self._places)
 
-    def add(self, item: _Item, namespace: str, peer: str = "") -> None:
+    def add(self, item: Item, namespace: str, peer: str = "") -> None:
         if item not in self._places:
             self._places[item] = peer, namespace
             self._peers.setdefault(peer, OrderedDict()).setdefault(namespace, OrderedDict())[item] = None
 
-    def remove(self, item: _Item) -> None:
+    def remove(self, item: Item) -> None:
         peer, namespace = self._places.pop(item)
         namespaces = self._peers[peer]
         del namespaces[namespace][item]
@@ -62,7 +59,7 @@ class RoundRobinQueue(Generic[_Item]):
         if not namespaces:
             del self._peers[peer]
 
-    def advance(self) -> _Item:
+    def advance(self) -> Item:
         """Return the item whose turn it is. It stays the first of its namespace until it is removed."""
         peer, namespaces = next(iter(self._peers.items()))
         namespace, items = next(iter(namespaces.items()))

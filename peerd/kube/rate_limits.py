@@ -4,31 +4,28 @@ import asyncio
 import random
 from collections.abc import Awaitable, Callable, Hashable
 from itertools import islice
-from typing import Generic, TypeVar
 
 from peerd.kube.base import TOO_MANY_REQUESTS, ApiError, ApiUnreachableError
 from peerd.model.clock import Clock
 from peerd.model.retry import TokenBucket, retry_wait
 from peerd.transport.tasks import is_set_within
 
-_Key = TypeVar("_Key", bound=Hashable)
-
 _LONGEST_PAUSE = 60.0  # in seconds; this limit holds even if the server asks for a longer wait
 
 
-class ObjectLimits(Generic[_Key]):
+class ObjectLimits[Key: Hashable]:
     """A token bucket for each object that was written lately. Times are monotonic."""
 
     def __init__(self, rate: float, burst: float) -> None:
         self._rate = rate
         self._burst = burst
-        self._buckets: dict[_Key, TokenBucket] = {}  # the most recently used one is last
+        self._buckets: dict[Key, TokenBucket] = {}  # the most recently used one is last
 
-    def wait(self, key: _Key, now: float) -> float:
+    def wait(self, key: Key, now: float) -> float:
         bucket = self._buckets.get(key)
         return 0.0 if bucket is None else bucket.wait(now)
 
-    def take(self, key: _Key, now: float) -> None:
+    def take(self, key: Key, now: float) -> None:
         bucket = self._buckets.pop(key, None) or TokenBucket(self._rate, self._burst, now)
         # Each write drops up to two buckets that are full again, so that unused buckets do not pile up.
         for old in [old for old, unused in islice(self._buckets.items(), 2) if unused.is_full(now)]:

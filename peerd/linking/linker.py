@@ -136,7 +136,7 @@ class Linking:
         others = sorted(revisions - {"", self._revision})
         self._ended = {each for each in others if await self.store.has_ended(each)}
 
-    def _steps(self) -> Generator[None, None, None]:
+    def _steps(self) -> Generator[None]:
         """Decide once. Other tasks run at each `yield`."""
         info = self._federation.info
         if self._allow is None:

@@ -159,7 +159,7 @@ class IPFamilies(IntEnum):
     DUAL = 3
 
     @property
-    def single(self) -> "IPFamilies":
+    def single(self) -> IPFamilies:
         """The only family; AUTOMATIC if both may be used."""
         return IPFamilies.AUTOMATIC if self is IPFamilies.DUAL else self
 

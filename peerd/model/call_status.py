@@ -25,7 +25,7 @@ class CallState(StrEnum):
     OK = "ok"
 
     @classmethod
-    def _missing_(cls, _value: object) -> "CallState":
+    def _missing_(cls, _value: object) -> CallState:
         """Take the unknown state of a newer peerd for a failure."""
         return cls.NO_PATH
 

@@ -25,7 +25,7 @@ class Level(Enum):
     WARNING = "warning"
     ERROR = "error"
 
-    def __lt__(self, other: "Level") -> bool:
+    def __lt__(self, other: Level) -> bool:
         return _RANKS[self] < _RANKS[other]
 
 
@@ -65,7 +65,7 @@ class Diagnostic(Record, frozen=True, order=True):
         """How a condition or an Event shows it."""
         return f"{self.message}; {self.fix} [{self.severity.value} {self.code}]"
 
-    def as_warning(self) -> "Diagnostic":
+    def as_warning(self) -> Diagnostic:
         """Return this problem for the time in which no known call fails because of it."""
         return replace(self, severity=Level.WARNING)
 

@@ -75,7 +75,7 @@ class PodRules(Record, frozen=True):
     def used(self) -> tuple[int, ...]:
         return self.on_all + self.on_some
 
-    def lacks(self, other: "PodRules") -> set[int]:
+    def lacks(self, other: PodRules) -> set[int]:
         """Return the rules of *other* that a call to these Pods could skip."""
         return set(other.on_all).difference(self.on_all) | set(other.on_some).difference(
             self.used, self.on_none

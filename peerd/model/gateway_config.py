@@ -214,7 +214,7 @@ class GatewayEndpoints(Record, frozen=True):
     of_waypoint: bool = False
     has_named_port: bool = False  # the Pods' ztunnels must look up a `targetPort` (gateway/new_pods.py)
 
-    def without(self, addresses: Container[bytes]) -> "GatewayEndpoints":
+    def without(self, addresses: Container[bytes]) -> GatewayEndpoints:
         places = (
             replace(place, endpoints=tuple(each for each in place.endpoints if each.address not in addresses))
             for place in self.places

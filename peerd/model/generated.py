@@ -142,7 +142,7 @@ class GeneratedServiceEntry(Record, frozen=True):
     endpoints: tuple[WorkloadEntrySpec, ...] = ()  # in the mesh; they replace the selector
     address_bytes: int = 0  # the size of the address that it keeps when it moves to another namespace, if any
 
-    def hidden(self, name: str) -> "GeneratedServiceEntry":
+    def hidden(self, name: str) -> GeneratedServiceEntry:
         """Return a further entry for the same host, which can only add endpoints for Envoys.
 
         It has no address, and is exported to nobody. So without this one, it takes no call past a policy.

@@ -5,23 +5,21 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass
 from difflib import SequenceMatcher
 from functools import lru_cache
-from typing import Any, Generic, NamedTuple, Protocol, TypeVar, cast
+from typing import Any, NamedTuple, Protocol, cast
 
 from peerd.model.key_values import PartlyValidError
 from peerd.model.record import Record
-
-T = TypeVar("T")
 
 LABELS, ANNOTATIONS = "labels", "annotations"
 
 UNREADABLE = "(unreadable)"
 """The value of a restriction that a file has in a wrong place, twice, or not as a string."""
 
-KEYS: dict[str, "Key[Any]"] = {}
+KEYS: dict[str, Key[Any]] = {}
 """Every declared key, by its name."""
 
-_BY_SPELLING: dict[str, "Key[Any]"] = {}
-_BY_SHORT_NAME: dict[str, "Key[Any]"] = {}
+_BY_SPELLING: dict[str, Key[Any]] = {}
+_BY_SHORT_NAME: dict[str, Key[Any]] = {}
 _OWN_DOMAIN = re.compile(r"(?:^|\.)peerd\.io[-./_]", re.IGNORECASE)
 _RELATED_DOMAIN = re.compile(r"peerd|\bperd\.|^pe+ring($|\.(pe|io|istio))|\bsolo\.io")
 
@@ -52,7 +50,7 @@ class Mistake(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Restriction(Generic[T]):
+class Restriction[T]:
     """What a key that restricts something means if its name, its place or its value is wrong."""
 
     value: T
@@ -62,7 +60,7 @@ class Restriction(Generic[T]):
 
 
 @dataclass
-class Key(Generic[T]):
+class Key[T]:
     """A label or an annotation. It is not hashable, so that it cannot be mistaken for its name."""
 
     name: str

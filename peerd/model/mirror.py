@@ -60,7 +60,7 @@ class MirrorUse(Record, frozen=True):
     terms: tuple[Hashable, ...]  # who may call it, and with which identities and ports
     direct_pods: int  # its ready Pods, if callers dial their addresses
 
-    def covers(self, earlier: "MirrorUse") -> bool:
+    def covers(self, earlier: MirrorUse) -> bool:
         """Return whether the endpoints of an *earlier* use are still right."""
         return self.direct_pods >= earlier.direct_pods and set(self.terms).issuperset(earlier.terms)
 

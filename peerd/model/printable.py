@@ -46,7 +46,7 @@ def json_lines(value: object) -> bytes:
 def moment(seconds: float) -> str:
     try:
         return f"{dt.datetime.fromtimestamp(seconds, dt.UTC):%Y-%m-%d %H:%M:%S} UTC"
-    except (OverflowError, ValueError, OSError):  # another cluster sent an invalid time
+    except OverflowError, ValueError, OSError:  # another cluster sent an invalid time
         return "an unknown time"
 
 
@@ -58,7 +58,7 @@ def columns(rows: Sequence[Sequence[str]], gap: int) -> tuple[str, ...]:
     """Return the lines of a table with *gap* blanks between its columns."""
     cells = [[printable(cell) for cell in row] for row in rows]
     widths = [max(map(len, column)) + gap for column in zip(*cells, strict=True)]
-    return tuple("".join(map(str.ljust, row, widths)).rstrip() for row in cells)
+    return tuple("".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in cells)
 
 
 def some(names: Sequence[str], total: int = 0, most: int = 3) -> str:

@@ -40,7 +40,7 @@ class WaypointRuleSet(Record, frozen=True):
     admissions: tuple[int, ...] = ()  # of ALLOW rules
     others: int = 0  # a digest of all other policies, and of the trust domain
 
-    def is_as_strict_as(self, owner: "WaypointRuleSet") -> bool:
+    def is_as_strict_as(self, owner: WaypointRuleSet) -> bool:
         """Return whether these rules refuse every request that those of *owner* refuse."""
         return (
             self.others == owner.others
@@ -69,7 +69,7 @@ class Enforcement(Record, frozen=True):
     rules: tuple[WaypointRuleSet, ...] = ()
     all_settings: int = 0  # like `settings`, but also of those on which no policy depends yet
 
-    def matches(self, owner: "Enforcement") -> bool:
+    def matches(self, owner: Enforcement) -> bool:
         """Return whether this waypoint is at least as strict as *owner*, and reads requests alike."""
         if not owner.policies or (owner.allows_gaps and self.policies == owner.policies):
             return self.policies == owner.policies
@@ -91,11 +91,11 @@ class Enforcement(Record, frozen=True):
             and set(self.closed_ports).issuperset(owner.closed_ports)
         )
 
-    def replaces(self, owner: "Enforcement") -> bool:
+    def replaces(self, owner: Enforcement) -> bool:
         """Return whether a request that this waypoint has admitted need not meet the policies of *owner*."""
         return not owner.policies or owner.allows_gaps or (self.matches(owner) and not owner.local_only)
 
-    def covers(self, parent: "Enforcement") -> bool:
+    def covers(self, parent: Enforcement) -> bool:
         """Return whether this service refuses all that its route *parent* in the same cluster refuses."""
         return bool(self.settings) and self.matches(parent) and not parent.closed_ports
 

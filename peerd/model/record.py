@@ -2,7 +2,7 @@
 
 from collections.abc import Hashable
 from functools import lru_cache
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import msgspec
 
@@ -15,16 +15,13 @@ class Record(msgspec.Struct, frozen=True, gc=False):
     """
 
 
-T = TypeVar("T", bound=Hashable)
-
-
 @lru_cache(maxsize=1 << 14)
 def _recent(value: Any) -> Any:
     return value
 
 
 class _Share(Protocol):
-    def __call__(self, value: T, /) -> T: ...
+    def __call__[T: Hashable](self, value: T, /) -> T: ...
 
 
 shared: _Share = _recent

@@ -42,7 +42,7 @@ class Rollout(Record, frozen=True, array_like=True):
     began: int = 0
     ends: int = 0
 
-    def continued(self, now: int, seconds: int) -> "Rollout | None":
+    def continued(self, now: int, seconds: int) -> Rollout | None:
         """Return the window while the waypoints differ, or None if it is over.
 
         A later change of its length, *seconds*, can shorten it but not extend it.

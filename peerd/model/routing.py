@@ -289,7 +289,7 @@ class CallShare(Record, frozen=True):
     def is_called(self) -> bool:
         return self.share > 0 and self.part != 0 and self.reason not in _IDLE
 
-    def without(self, danger: Danger) -> "CallShare":
+    def without(self, danger: Danger) -> CallShare:
         """Return the share if the proxies that a *danger* concerns leave the cluster out."""
         dangers, left_by = (*self.dangers, danger), self.left_by | danger.proxies
         if left_by is Proxies.ALL:

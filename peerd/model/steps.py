@@ -1,12 +1,9 @@
 """Long computations written as generators, which yield wherever other tasks may run."""
 
 from collections.abc import Generator
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def run_to_end(steps: Generator[None, None, T]) -> T:
+def run_to_end[T](steps: Generator[None, None, T]) -> T:
     """Run *steps* without a pause and return the result. `peerd/transport/tasks.py` runs them with pauses."""
     while True:
         try:

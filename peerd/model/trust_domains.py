@@ -51,12 +51,12 @@ class Party(Record, frozen=True):
         names = {self.trust_domain, *(each.name for each in self.trust.listed)}
         return sorted(names) if self.trust.signs and len(names) > 1 else []
 
-    def shares_root(self, other: "Party") -> bool:
+    def shares_root(self, other: Party) -> bool:
         """Whether the CA of *other* is under one of our own roots. If that is unknown, assume it."""
         own = self.trust.own_roots
         return not own or not other.trust.issuer or any(each.key_sha256 == other.trust.issuer for each in own)
 
-    def configures(self, other: "Party") -> bool:
+    def configures(self, other: Party) -> bool:
         """Whether the mesh configuration, which Envoys follow, admits *other*; true if unknown."""
         if self.trust_domain == other.trust_domain:
             return self.shares_root(other)
@@ -65,7 +65,7 @@ class Party(Record, frozen=True):
             for each in self.trust.roots
         )
 
-    def entry(self, other: "Party") -> ListedDomain | None:
+    def entry(self, other: Party) -> ListedDomain | None:
         """Return the entry of our list that admits *other*. One that is in effect comes first."""
         roots = {other.trust.issuer, *([""] if self.shares_root(other) else [])}
         entries = (e for e in self.trust.listed if e.name == other.trust_domain and e.root in roots)

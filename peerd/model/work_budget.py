@@ -11,7 +11,6 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from itertools import islice
 from math import ceil, inf
-from typing import TypeVar
 
 from peerd.limits import SLOW_PROBES_S, Limit, hit
 
@@ -22,8 +21,6 @@ _MOST_BATCHES = 60  # for thousands of Services, the batches are larger
 
 SlowGateways = Callable[[], frozenset[str]]
 """Returns the links whose gateway answers late. All do if peerd itself is short of CPU time."""
-
-_Key = TypeVar("_Key")
 
 
 @dataclass(slots=True)
@@ -41,13 +38,13 @@ class WorkBudget:
         self._waiting: dict[Limit, _Waiting] = {}
         self._large_since: dict[Limit, float] = {}
 
-    def choose(self, work: Limit, waiting: Mapping[_Key, Collection[str]], now: float) -> list[_Key]:
+    def choose[Key](self, work: Limit, waiting: Mapping[Key, Collection[str]], now: float) -> list[Key]:
         """Return the first keys of *waiting* that may be done now. Each has the links that it would load.
 
         If they are many, those for a slow gateway wait for calmer times. The others do not wait for them.
         Ask again soon, until none is left.
         """
-        ready: Collection[_Key] = waiting
+        ready: Collection[Key] = waiting
         if len(waiting) <= work.value * BURST_SECONDS:
             self._large_since.pop(work, None)
         elif now - self._large_since.setdefault(work, now) >= SLOW_PROBES_S.value - BURST_SECONDS:

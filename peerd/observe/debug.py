@@ -404,6 +404,6 @@ def time_text(seconds: float) -> str:
     """Return "" if *seconds* is 0 or invalid. A peer may send an invalid time."""
     try:
         moment = dt.datetime.fromtimestamp(seconds, dt.UTC)
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return ""
     return moment.isoformat(timespec="milliseconds") if seconds else ""

@@ -142,7 +142,7 @@ class ZtunnelCounters:
         """
         try:
             created = datetime.fromisoformat(pod.created).timestamp()
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             created = 0.0
         return _Reading(self._clock.monotonic() - (self._clock.time() - created), {})
 

@@ -55,7 +55,7 @@ async def _successor(cluster: Cluster, replica: Replica) -> Replica:
         await asyncio.sleep(_CHECK_SECONDS)
         try:
             present = await find_replicas(cluster)
-        except (ApiError, ApiUnreachableError):
+        except ApiError, ApiUnreachableError:
             continue  # the connection to the Pod may still work
         if present and (replica.namespace, replica.name) not in {
             (each.namespace, each.name) for each in present

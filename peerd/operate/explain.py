@@ -28,6 +28,7 @@ from peerd.operate.namespaces import GATEWAY_NAMESPACE, component_namespaces, pe
 from peerd.operate.pages import Page
 from peerd.operate.port_forward import is_listening
 from peerd.operate.trees import NAMESPACE, Tree, is_ready
+lazy from peerd.explain.derived import derived_view  # loads all of derivation
 
 _POLICIES = [resource_of(kind) for kind in (kinds.AUTHORIZATION_POLICY, kinds.PEER_AUTHENTICATION)]
 _FOR_CAUSES = [
@@ -138,8 +139,6 @@ async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:
         nodes, dns = await _components(cluster)
         view = View(answer.served, Objects(lists, system, nodes, dns), cluster.context)
     else:
-        from peerd.explain.derived import derived_view  # noqa: PLC0415 (loads all of derivation)
-
         view = derived_view(call, Objects(lists, system), cluster.context)
     return await _with_network(cluster, view, {*namespaces, *([call.namespace] if call.pod else [])}, notes)
 

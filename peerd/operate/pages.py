@@ -7,7 +7,6 @@ Times are RFC 3339, or empty.
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -22,8 +21,6 @@ from peerd.operate.control_plane import PageError, Replica, read_page, read_page
 from peerd.operate.errors import errors_of
 from peerd.operate.oldest_release import refusal_of_older
 
-T = TypeVar("T")
-
 CONTROL_PLANE, DATA_PLANE = "controlPlane", "dataPlane"
 
 
@@ -32,7 +29,7 @@ class OtherVersionError(PageError):
 
 
 @dataclass(frozen=True)
-class Page(Generic[T]):
+class Page[T]:
     """The page `/debug/<name>`, and the type of its content."""
 
     name: str

@@ -44,7 +44,7 @@ async def is_listening(credentials: Credentials, namespace: str, pod: str, port:
                 return True
     except TimeoutError:
         return True
-    except (ApiUnreachableError, aiohttp.ClientError, OSError):
+    except ApiUnreachableError, aiohttp.ClientError, OSError:
         return None
     return None
 

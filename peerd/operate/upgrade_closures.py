@@ -37,6 +37,7 @@ from peerd.operate.pages import DIAGNOSTICS, NameRow, read_names
 from peerd.operate.trees import Tree, argument, arguments
 from peerd.sources.decode import DecodeError, decode_checked, decode_tree
 from peerd.sources.faulty_policies import POLICIES
+lazy from peerd.modes import new_world  # only an upgrade needs all of derivation
 
 _VERDICTS = frozenset(
     problem.code
@@ -89,8 +90,6 @@ class _UpgradedCluster:
         problems: list[Diagnostic],
         names: list[NameRow],
     ) -> None:
-        from peerd.modes import new_world  # noqa: PLC0415 (only an upgrade needs all of derivation)
-
         self._world = new_world(settings)
         self._shown = {(each.object, each.code) for each in problems}
         self._called = {
@@ -112,7 +111,7 @@ class _UpgradedCluster:
         self._name = settings.cluster_id
         self._apply(objects)
 
-    def learn(self, peer: "_UpgradedCluster") -> None:
+    def learn(self, peer: _UpgradedCluster) -> None:
         """Import what *peer* exports to us, if we link to it."""
         if self.info and peer.info and (link := self.links.get(peer.info.cluster)):
             imports = (

@@ -402,7 +402,7 @@ class PeerLink:
             return False
         try:
             channel, _ = await self._open(target)
-        except (StreamClosed, PeerRefusedError):
+        except StreamClosed, PeerRefusedError:
             return False
         await channel.close()
         return True

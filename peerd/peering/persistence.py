@@ -8,7 +8,6 @@ its contents are not kept in memory.
 import asyncio
 from collections.abc import Callable, Generator
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 import structlog
@@ -36,8 +35,6 @@ _COMPLETE = "complete"
 # an entry as a resource of an unknown type. It skips the entry, and still reads all others.
 _HISTORY = "gateway\0history"
 _ORIGIN = "peer\0origin"
-
-_T = TypeVar("_T")
 
 
 class ImportJournal(ImportStorage):
@@ -155,7 +152,7 @@ class ImportJournal(ImportStorage):
             self._failing = False
         return not self._failing
 
-    def _flushing(self) -> Generator[None, None, None]:
+    def _flushing(self) -> Generator[None]:
         while self.flush(sync=False, at_most=_WRITE_BATCH) and self._log.dirty:
             yield
 
@@ -190,7 +187,7 @@ def _log_name(type_url: str, name: str) -> str:
     return f"{type_url}\0{name}"
 
 
-def _decode_note(value: bytes, kind: type[_T]) -> _T | None:
+def _decode_note[T](value: bytes, kind: type[T]) -> T | None:
     """Return None if a newer peerd stored the note in another format."""
     _, payload = msgspec.msgpack.decode(value, type=tuple[str, bytes])
     try:

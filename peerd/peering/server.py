@@ -52,7 +52,7 @@ class _Session(DeltaStream):
 
     def __init__(
         self,
-        service: "PeerService",
+        service: PeerService,
         hello: Hello,
         certificate: PeerCertificate,
         stream: Stream,

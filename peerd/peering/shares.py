@@ -17,10 +17,10 @@ class _Branch:
         self.streams: dict[asyncio.Timeout, _Owner] = {}  # of all branches below, the oldest first
         self.below: dict[Hashable, _Branch] = {}
 
-    def get(self, step: Hashable) -> "_Branch":
+    def get(self, step: Hashable) -> _Branch:
         return self.below.get(step) or _Branch()
 
-    def largest(self) -> "_Branch":
+    def largest(self) -> _Branch:
         return max(self.below.values(), key=lambda each: len(each.streams), default=_Branch())
 
 

@@ -7,7 +7,6 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TypeVar
 
 import structlog
 
@@ -41,8 +40,6 @@ _WAITS = (1.0, 1.0, 1.5)  # of the three attempts of a check
 # After so many slow checks in a row, further handshakes would only make a gateway slower.
 _STAYS_SLOW, _SLOW_WAITS = 4, (2.5, 1.0)
 _OVERDUE_SECONDS = 1.0
-
-_T = TypeVar("_T")
 
 
 class Prober:
@@ -323,7 +320,7 @@ class Prober:
         self._updated(key)
 
 
-def _by_link(changes: Iterable[tuple[tuple[str, str], _T]]) -> defaultdict[str, list[tuple[str, _T]]]:
+def _by_link[T](changes: Iterable[tuple[tuple[str, str], T]]) -> defaultdict[str, list[tuple[str, T]]]:
     found = defaultdict(list)
     for (link, name), record in changes:
         found[link].append((name, record))

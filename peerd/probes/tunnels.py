@@ -84,7 +84,7 @@ class Connection:
     After each probe, *keep* gets the connection if it can carry another one. Otherwise it is closed.
     """
 
-    def __init__(self, tls: TlsPipe, material: TlsMaterial, keep: Callable[["Connection"], None]) -> None:
+    def __init__(self, tls: TlsPipe, material: TlsMaterial, keep: Callable[[Connection], None]) -> None:
         self.material = material
         self._keep = keep
         self._frames = _CountedFrames(tls)
@@ -125,7 +125,7 @@ class Connection:
         try:
             await self._begin_probe()
             return await self._http.ping()
-        except (HboneError, H2Error, OSError):
+        except HboneError, H2Error, OSError:
             return False
 
     def close(self) -> None:

@@ -32,7 +32,7 @@ def exhausted(hosts: Mapping[str, str]) -> tuple[Diagnostic, ...]:
     )
 
 
-def addresses_of(allocation: "Allocation | _Entry") -> tuple[bytes, ...]:
+def addresses_of(allocation: Allocation | _Entry) -> tuple[bytes, ...]:
     return tuple(address for address in (allocation.ipv4, allocation.ipv6) if address)
 
 

@@ -47,7 +47,7 @@ class Facts(Record, frozen=True):
         """Whether a ServiceEntry only adds endpoints to a name that another object defines."""
         return (AUTO_ALLOCATE, "false") in self.labels
 
-    def is_harmful(self, wanted: "Facts") -> bool:
+    def is_harmful(self, wanted: Facts) -> bool:
         """Whether the object leads calls where the *wanted* one would not."""
         return (
             (self.waypoint, self.selector, self.address) != (wanted.waypoint, wanted.selector, wanted.address)

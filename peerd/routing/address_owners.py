@@ -33,7 +33,7 @@ class AddressProof(IntEnum):
     WRITTEN = auto()  # in a WorkloadEntry or ServiceEntry
 
     @classmethod
-    def of(cls, exported: Workload) -> "AddressProof":
+    def of(cls, exported: Workload) -> AddressProof:
         """Return the evidence of a peer's endpoint: a ready Pod, an unready Pod, or a written entry."""
         if not exported.uid.startswith(f"{exported.cluster_id}//Pod/"):
             return cls.WRITTEN

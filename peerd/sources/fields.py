@@ -17,8 +17,8 @@ class Field(NamedTuple):
 
     type_name: str  # as in error messages
     python_type: type | None = None  # values of this type need no further check
-    object: "ObjectType | None" = None  # the type of the value, if it is an object with named fields
-    items: "Field | None" = None  # the type of the items of a list or map
+    object: ObjectType | None = None  # the type of the value, if it is an object with named fields
+    items: Field | None = None  # the type of the items of a list or map
     words: tuple[str, ...] = ()  # the values of an enum
 
 

@@ -32,7 +32,7 @@ class JoinedSource:
 class _Part:
     """The `Sink` of the source with the index *number*. *parts* has the sinks of all sources."""
 
-    def __init__(self, sink: Sink, parts: Sequence["_Part"], number: int) -> None:
+    def __init__(self, sink: Sink, parts: Sequence[_Part], number: int) -> None:
         self._sink = sink
         self._parts = parts
         self.number = number

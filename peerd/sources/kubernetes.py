@@ -91,7 +91,7 @@ class KubernetesSource:
                 await handler.complete.wait()
             batcher.synced()
 
-    def _handlers(self, kind: Kind, batcher: "Batcher", failures: "_Failures") -> "list[_Handler]":
+    def _handlers(self, kind: Kind, batcher: Batcher, failures: _Failures) -> list[_Handler]:
         return [_Handler(kind, target, self._installed, batcher, failures) for target in self._targets(kind)]
 
     def _targets(self, kind: Kind) -> Iterable[Target]:
@@ -264,7 +264,7 @@ class _Handler(KindObjects):
     """Also notes whether its *target* is complete, absent or forbidden."""
 
     def __init__(
-        self, kind: Kind, target: Target, installed: set[str], batcher: Batcher, failures: "_Failures"
+        self, kind: Kind, target: Target, installed: set[str], batcher: Batcher, failures: _Failures
     ) -> None:
         super().__init__(kind, batcher)
         self.kind = kind.name

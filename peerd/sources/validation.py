@@ -297,7 +297,7 @@ def _parse_time(value: Any, _words: tuple[str, ...]) -> _Parsed | None:
         time = dt.datetime.fromisoformat(value.strip().upper().replace(" UTC", "Z"))
         zoned = time if time.tzinfo is not None else time.replace(tzinfo=dt.UTC)
         utc = zoned.astimezone(dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     utc = utc.rjust(20, "0")  # years before 1000
     if _KUBERNETES_TIME.fullmatch(value):

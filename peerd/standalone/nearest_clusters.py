@@ -35,7 +35,7 @@ class _Offer(Record, frozen=True):
     def of_port(self, port: int) -> frozenset[Place]:
         return frozenset(place for place, ports in self.places if port in ports)
 
-    def only(self, ports: Iterable[int]) -> "_Offer":
+    def only(self, ports: Iterable[int]) -> _Offer:
         return _Offer(frozenset((place, has.intersection(ports)) for place, has in self.places))
 
 

@@ -8,7 +8,6 @@ A new peerd takes that from the Service's status.
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import datetime
-from typing import TypeVar
 
 import msgspec
 import structlog
@@ -32,8 +31,6 @@ SCALED_DOWN_SECONDS = 3600.0
 REVIEW_SECONDS = 60.0
 _LOSS_OF_REASON = {Reason.DRAINED: Loss.DRAIN, Reason.FEW_READY: Loss.PODS, Reason.NO_ENDPOINTS: Loss.PODS}
 
-_Key = TypeVar("_Key")
-_Value = TypeVar("_Value")
 NameChange = tuple[str, FederatedName | None]
 
 
@@ -158,7 +155,7 @@ class CallWatch:
                 written[ROUTED],
             )
             changed_at = datetime.fromisoformat(routed.last_transition_time).timestamp()
-        except (KeyError, ValueError, msgspec.DecodeError):
+        except KeyError, ValueError, msgspec.DecodeError:
             return _Usual(), now
         since = now if routed.reason == AS_USUAL else min(now, max(0, changed_at))
         is_of_older_peerd = routed.reason == MOVED and not details.moved_from
@@ -225,7 +222,7 @@ def _faulty_links(name: FederatedName) -> frozenset[tuple[str, Effect]]:
     )
 
 
-def _keep(table: dict[_Key, _Value], key: _Key, value: _Value | None) -> None:
+def _keep[Key, Value](table: dict[Key, Value], key: Key, value: Value | None) -> None:
     if value is None:
         table.pop(key, None)
     else:

@@ -139,6 +139,6 @@ def _shows_fault(status: Status) -> bool:
         return status[ROUTED].reason in {NO_WAY, BACKEND_CUT_OFF, LOSSY}
     try:
         losses = json.decode(status[DETAILS].message, type=ServiceDetails).moved_from.values()
-    except (KeyError, DecodeError):
+    except KeyError, DecodeError:
         return True
     return not losses or Loss.FAULT in losses

@@ -80,7 +80,7 @@ def shared_service(kind: str, key: str, conditions: Iterable[Condition]) -> Shar
     by_type = {each.type: each for each in conditions}
     try:
         details = msgspec.json.decode(by_type[DETAILS].message, type=ServiceDetails)
-    except (KeyError, msgspec.DecodeError):
+    except KeyError, msgspec.DecodeError:
         details = ServiceDetails()
     is_shared = FEDERATED in by_type and by_type[FEDERATED].status == "True"
     importers, (level, cause) = details.importers, _worst(by_type, details)

@@ -68,7 +68,7 @@ class StreamClosed(Exception):  # noqa: N818 (a close is not always an error)
         self.code = code
         self.message = message
 
-    def copy(self) -> "StreamClosed":
+    def copy(self) -> StreamClosed:
         """Return the same status without a traceback.
 
         An object that stores a status must raise a copy. Otherwise the traceback would form a reference cycle

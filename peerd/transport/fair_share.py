@@ -1,12 +1,9 @@
 """Shares something scarce among callers: the caller who holds the most loses first."""
 
 from collections.abc import Hashable, Iterator
-from typing import Generic, TypeVar
-
-T = TypeVar("T", bound=Hashable)
 
 
-class FairShare(Generic[T]):
+class FairShare[T: Hashable]:
     """Items, each with an owner and a weight. The owners are in a line, and their items are in order of age.
 
     A server that is full could refuse newcomers, but then a flood would keep everybody out. Instead it drops

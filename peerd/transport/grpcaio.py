@@ -44,7 +44,7 @@ class GrpcChannel:
         if roots is not None:  # gRPC reports an untrusted certificate as a failed connection
             self._problem += ", or its certificate is not trusted here"
 
-    async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> "GrpcClientStream":
+    async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> GrpcClientStream:
         state = self._channel.get_state(try_to_connect=True)
         while state is not grpc.ChannelConnectivity.READY:
             if state in (grpc.ChannelConnectivity.TRANSIENT_FAILURE, grpc.ChannelConnectivity.SHUTDOWN):

@@ -287,7 +287,6 @@ class Http2Channel:
 
 async def _wait_closed(connection: Http2Connection) -> None:
     try:
-        # Avoid `wait_for`, because before Python 3.12 it may swallow a cancellation.
         async with asyncio.timeout(1.0):
             await connection.closed.wait()
     except TimeoutError:

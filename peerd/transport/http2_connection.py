@@ -40,7 +40,7 @@ class Http2Connection(asyncio.Protocol):
         identify: Callable[[asyncio.BaseTransport], PeerCertificate | None],
         accept: Callable[[Http2Stream, Mapping[str, str]], None] | None = None,
         turns: CallbackQueue | None = None,
-        registry: set["Http2Connection"] | None = None,
+        registry: set[Http2Connection] | None = None,
     ) -> None:
         self.options = options
         self.is_client = accept is None

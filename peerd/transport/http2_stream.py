@@ -47,7 +47,7 @@ _STATUS_OF_RESET: dict[int, StatusCode] = {
 class Http2Stream:
     """One stream, on client or server (transport/base.py, rules 1 to 7). *request* has its headers."""
 
-    def __init__(self, connection: "Http2Connection", stream_id: int, request: Mapping[str, str]) -> None:
+    def __init__(self, connection: Http2Connection, stream_id: int, request: Mapping[str, str]) -> None:
         self.method = request[":path"]
         self.metadata = {
             name: value

@@ -97,7 +97,7 @@ async def _request(proxy: _Streams, authority: str) -> None:
     writer.write(f"CONNECT {authority} HTTP/1.1\r\nHost: {authority}\r\n\r\n".encode())
     try:
         status = (await reader.readuntil(b"\r\n\r\n"))[9:12].decode("ascii", "replace")
-    except (OSError, EOFError, asyncio.LimitOverrunError):
+    except OSError, EOFError, asyncio.LimitOverrunError:
         raise OSError("our local hop ended the connection") from None
     if status != "200":
         raise OSError(f"our local hop {'cannot connect to it' if status == '503' else f'answers {status}'}")

@@ -9,11 +9,9 @@ from collections import deque
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any
 
 from peerd.limits import SLICE_MS
-
-T = TypeVar("T")
 
 
 async def cancel_all(*tasks: asyncio.Future[Any] | None) -> None:
@@ -36,7 +34,7 @@ async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
     If the task that ended has failed, its error is raised. If several tasks failed at once, their order in
     *tasks* decides which error is raised.
     """
-    # On Python 3.14, a cancelled `asyncio.wait` leaves a reference cycle between the tasks and their waiter.
+    # Since Python 3.14, a cancelled `asyncio.wait` leaves a reference cycle with its tasks.
     ended = asyncio.Event()
     for task in tasks:
         task.add_done_callback(lambda _: ended.set())
@@ -70,7 +68,7 @@ class Slice:
             self._began = self.clock()
 
 
-async def run_in_turns(steps: Generator[None, None, T]) -> T:
+async def run_in_turns[T](steps: Generator[None, None, T]) -> T:
     """Run a generator to its end and return its result. Other tasks run at each `yield`."""
     while True:
         try:

@@ -15,7 +15,6 @@ class TcpServer:
     def __init__(self, handle: Handler) -> None:
         self._handle = handle
         self._server: asyncio.Server | None = None
-        self._closing = False
         self._connections: set[asyncio.Task[None]] = set()
 
     @property
@@ -29,7 +28,6 @@ class TcpServer:
         return address
 
     async def close(self) -> None:
-        self._closing = True
         if self._server is not None:
             await stop_listening(self._server)
         await cancel_all(*self._connections)
@@ -40,11 +38,6 @@ class TcpServer:
         self._connections.add(task)
         try:
             await self._handle(reader, writer)
-        except asyncio.CancelledError:
-            if not self._closing:
-                raise
-            # Do not re-raise: asyncio in Python 3.11 would log the cancellation as an error.
-            return
         finally:
             self._connections.discard(task)
             writer.close()

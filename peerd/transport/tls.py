@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Protocol
 from urllib.parse import urlsplit
 
 from cryptography import x509
@@ -29,7 +29,6 @@ NO_TRUSTED_ROOT = frozenset({2, 18, 19, 20, 21})
 _IN_MEMORY = "/dev/shm"  # noqa: S108 (mkstemp makes a private file there)
 _CIPHERS = "ECDHE+AESGCM"  # of TLS 1.2
 _MAX_NAMES = 5  # an error message lists at most this many roots
-_Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
 
 class TlsError(Exception):
@@ -189,7 +188,7 @@ def peer_uris(
 def _checked(
     connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMaterial, *, first_uri: bool
 ) -> tuple[list[x509.Certificate], tuple[str, ...]]:
-    chain = [x509.load_der_x509_certificate(der) for der in _chain(connection, "get_verified_chain")]
+    chain = [x509.load_der_x509_certificate(der) for der in connection.get_verified_chain()]
     if len(chain) < 2:
         raise TlsError("the far end showed no certificate that a trusted root signed")
     leaf, anchor = chain[0], chain[-1]
@@ -249,7 +248,7 @@ def uris_of(certificate: x509.Certificate) -> tuple[str, ...]:
 def has_spiffe_id(certificate: x509.Certificate) -> bool:
     try:
         return any(uri.startswith("spiffe://") for uri in uris_of(certificate))
-    except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):  # it is not verified
+    except ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType:  # it is not verified
         return False
 
 
@@ -302,18 +301,12 @@ def _as_file(content: bytes) -> Iterator[str]:
 
 def shown_chain(connection: ssl.SSLObject | ssl.SSLSocket) -> tuple[x509.Certificate, ...]:
     """Return the chain that the far end sent. It is not verified: use it only in messages."""
-    return tuple(x509.load_der_x509_certificate(each) for each in _chain(connection, "get_unverified_chain"))
+    return tuple(x509.load_der_x509_certificate(each) for each in connection.get_unverified_chain())
 
 
-def _chain(connection: ssl.SSLObject | ssl.SSLSocket, method: str) -> list[bytes]:
-    if hasattr(connection, method):  # Python 3.13 made these methods public
-        return list(getattr(connection, method)())
-    # In older Python versions, the methods are on an inner object and return certificate objects, not DER.
-    inner: Any = connection._sslobj  # type: ignore[union-attr]  # noqa: SLF001
-    return [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in getattr(inner, method)() or ()]
-
-
-def extension(certificate: x509.Certificate, kind: type[_Extension]) -> _Extension | None:
+def extension[Extension: x509.ExtensionType](
+    certificate: x509.Certificate, kind: type[Extension]
+) -> Extension | None:
     try:
         return certificate.extensions.get_extension_for_class(kind).value
     except x509.ExtensionNotFound:
@@ -352,7 +345,7 @@ async def untrusted_chain(
         context.verify_mode = ssl.CERT_NONE
         async with asyncio.timeout(5.0):
             _, writer = await asyncio.open_connection(host, port, ssl=context)
-    except (OSError, TlsError):
+    except OSError, TlsError:
         return ()
     chain = shown_chain(writer.get_extra_info("ssl_object"))
     writer.transport.abort()

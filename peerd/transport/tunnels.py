@@ -72,7 +72,7 @@ class Http2:
         if self._runner is not None:
             await asyncio.wait({self._runner})
 
-    async def connect(self, authority: str, headers: Mapping[str, str]) -> "Tunnel":
+    async def connect(self, authority: str, headers: Mapping[str, str]) -> Tunnel:
         """Open a tunnel. Raises RefusedError if the status is not 200, and HboneError if no answer comes."""
         if self._runner is not None and self._runner.done():
             raise HboneError(f"no answer to CONNECT {authority}: {self._ended}")

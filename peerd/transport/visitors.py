@@ -11,7 +11,7 @@ from peerd.transport.reservations import Reservations
 class Visitors:
     """All connections of a port that have left its lobby. *refused* is told why one of them is dropped."""
 
-    def __init__(self, refused: Callable[["Visitor", str], None]) -> None:
+    def __init__(self, refused: Callable[[Visitor, str], None]) -> None:
         self.refused = refused
         self.untrusted: FairShare[Visitor] = FairShare()
         self.calls: FairShare[Visitor] = FairShare()

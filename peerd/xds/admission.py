@@ -161,7 +161,7 @@ def resident_bytes(statm: Path = _STATM) -> int:
     """Return 0 if the system does not report the resident size."""
     try:
         return int(statm.read_text().split()[1]) * resource.getpagesize()
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return 0
 
 
@@ -169,5 +169,5 @@ def memory_bound(maximum: Path = _CGROUP) -> int:
     """Return the resident size above which no stream is accepted, or 0 if no memory limit is known."""
     try:
         return int(int(maximum.read_text()) * _SHARE)
-    except (OSError, ValueError):  # no cgroup v2, or "max"
+    except OSError, ValueError:  # no cgroup v2, or "max"
         return 0

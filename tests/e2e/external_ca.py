@@ -22,7 +22,7 @@ HELM_INSTALL = "helm install peerd "
 
 def two_clusters(clusters, servers):
     """Return each cluster with its shell, by name. Both shells have the certificates."""
-    installed = dict(zip(ADDRESSES, map(clusters.add, ADDRESSES, servers), strict=True))
+    installed = dict(zip(ADDRESSES, map(clusters.add, ADDRESSES, servers, strict=True), strict=True))
     (_, in_east), (_, there) = installed.values()
     in_east.run(commands(CERTIFICATES))
     (there.directory / "certs").symlink_to(in_east.directory / "certs")

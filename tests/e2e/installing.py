@@ -103,7 +103,7 @@ async def install_with_helm(servers, clusters, istio=None, network=""):
     certificates, control_plane, links, _ = (
         re.sub(r"\b(east|west)-net\b", network, part) if network else part for part in WITH_HELM
     )
-    (east, in_east), (west, there) = map(clusters.add, ADDRESSES, servers)
+    (east, in_east), (west, there) = map(clusters.add, ADDRESSES, servers, strict=True)
     in_east.run(commands(certificates))
     (there.directory / "certs").symlink_to(in_east.directory / "certs")
 

@@ -49,7 +49,7 @@ class Bridged:
             await pipe.handshake()
             await pipe.read()
             await pipe.write(pipe.uris[0].encode())
-        except (HboneError, OSError):
+        except HboneError, OSError:
             pass
         finally:
             await pipe.close()
@@ -58,7 +58,7 @@ class Bridged:
         caller = Caller(self.west.replicas[0].hbone, material, GATEWAY_IDENTITY, "east-net")
         try:
             return (await caller.request("legacy.shop.mesh.internal:80", [GATEWAY_IDENTITY], b"hi")).decode()
-        except (HboneError, OSError):
+        except HboneError, OSError:
             return REFUSED
         finally:
             await caller.close()

@@ -130,7 +130,7 @@ async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_pat
             async with asyncio.timeout(PATIENCE):
                 reply = await reader.read()
             writer.close()
-        except (ssl.SSLError, OSError):
+        except ssl.SSLError, OSError:
             return ""
         return reply.decode()
 

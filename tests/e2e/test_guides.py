@@ -56,7 +56,7 @@ class Reader:
 
 
 async def test_the_guides_commands_do_what_the_pages_say(two_api_servers, clusters, tmp_path):
-    (east, in_east), (west, there) = map(clusters.add, ADDRESSES, two_api_servers)
+    (east, in_east), (west, there) = map(clusters.add, ADDRESSES, two_api_servers, strict=True)
     config = write_kubeconfig(tmp_path / "config", {"east": east.api, "west": west.api})
     reader = Reader(Shell(east, tmp_path / "operator", config), east)
     reader.follow("docs/platform/certificates.md", "Make the certificates")

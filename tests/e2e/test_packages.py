@@ -94,7 +94,7 @@ def says_its_version(peerd, home):
 
 @pytest.mark.parametrize("version", ENDS)
 def test_the_demo_keeps_its_clusters(version, wheel, tmp_path):
-    """In Python 3.12 and later, child processes end when the event loop that started them is closed.
+    """Child processes end when the event loop that started them is closed.
 
     The printed commands work. There is no Envoy here, and the demo says what it leaves out.
     """

@@ -45,7 +45,7 @@ def from_api_server(raw):
     levels = limits.DOCUMENT_DEPTH.value - 3
     try:
         value = msgspec.json.decode(raw)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         shallow(raw)
         return
     cut = msgspec.json.decode(shallow(b"[" * levels + raw + b"]" * levels))

@@ -52,7 +52,7 @@ async def answer(gateway, shown, head):
     pipe = SocketPipe(*await asyncio.open_connection(*gateway.hbone))
     try:
         http = await tunnel_through(pipe, shown, (GATEWAY_IDENTITY,), "the gateway")
-    except (HboneError, OSError):
+    except HboneError, OSError:
         return 0
     http._state.config.validate_outbound_headers = False
     http._state.config.normalize_outbound_headers = False
@@ -63,7 +63,7 @@ async def answer(gateway, shown, head):
         await http.flush()
         async with asyncio.timeout(20):
             return await tunnel.answered()
-    except (HboneError, OSError, ProtocolError):
+    except HboneError, OSError, ProtocolError:
         return 0
     finally:
         await http.close()

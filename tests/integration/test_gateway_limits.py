@@ -203,7 +203,7 @@ async def third_is_refused(gateway):
             try:
                 async with connected(gateway):
                     return False
-            except (HboneError, OSError):
+            except HboneError, OSError:
                 _, writer = await asyncio.open_connection(gateway.hbone[0], 15021)
                 writer.close()
                 await writer.wait_closed()

@@ -38,17 +38,17 @@ def copied():
 
 def open_to_all(scratch):
     """Return a directory with a python3 that every user can run."""
-    for directory in (Path(sys.base_prefix) / "bin", Path("/usr/local/bin"), Path("/usr/bin")):
+    for directory in (Path(sys.base_prefix).resolve() / "bin", Path("/usr/local/bin"), Path("/usr/bin")):
         python = directory / "python3"
         if not python.exists():
             continue
-        code = "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))"
+        code = "import ensurepip, sys; sys.exit(sys.version_info < (3, 15))"
         try:
             if as_nobody([python, "-c", code], cwd=scratch, stderr=subprocess.DEVNULL).wait() == 0:
                 return directory
         except PermissionError:
             continue
-    pytest.fail("no python3 >= 3.11 with ensurepip that other users may run")
+    pytest.fail("no python3 >= 3.15 with ensurepip that other users may run")
 
 
 @pytest.fixture(scope="module")
@@ -191,5 +191,5 @@ def _status(url):
     except urllib.error.HTTPError as refused:
         refused.close()
         return refused.code
-    except (TimeoutError, OSError):
+    except TimeoutError, OSError:
         return 0

@@ -113,5 +113,5 @@ def contains(now, released):
     if isinstance(released, dict):
         return all(key in now and contains(now[key], value) for key, value in released.items())
     if isinstance(released, list):
-        return len(now) == len(released) and all(map(contains, now, released))
+        return len(now) == len(released) and all(map(contains, now, released, strict=True))
     return now == released

@@ -33,7 +33,7 @@ def wheel(tmp_path_factory):
 def placed(text):
     """Change only where images and other projects' files come from."""
     text = text.replace("registry.example.com/peerd:0.13.0", NEW_IMAGE)
-    text = text.replace("docker.io/library/python:3.11-slim", IMAGE)
+    text = text.replace("docker.io/library/python:3.15-slim", IMAGE)
     return re.sub(r"^version: .*\n", lambda _: PLACES, text, flags=re.MULTILINE)
 
 

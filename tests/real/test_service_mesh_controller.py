@@ -52,7 +52,7 @@ def test_the_guide_ends_with_one_gateway_in_each_cluster_and_calls_by_a_global_n
         own = [each for each in gateways if each["spec"]["gatewayClassName"] == "istio-eastwest"]
         assert [each["metadata"]["namespace"] for each in own] == ["istio-eastwest"]
 
-    application = tutorial("Run the application").replace("docker.io/library/python:3.11-slim", IMAGE)
+    application = tutorial("Run the application").replace("docker.io/library/python:3.15-slim", IMAGE)
     operator.run(application.replace('istio.io/global: "true"', "solo.io/service-scope: global"))
     calls = tutorial("Call it").replace("http://hello", "http://hello.sample.mesh.internal")
     assert answers(operator.run(calls)) == {"east": 40}

@@ -21,7 +21,7 @@ def test_the_tutorial_joins_shares_fails_over_and_leaves(empty, tmp_path):
     def follow(heading):
         text = "".join(commands(TUTORIAL, heading))
         text = text.replace(f"registry.example.com/peerd:{__version__}", NEW_IMAGE)
-        text = text.replace("docker.io/library/python:3.11-slim", IMAGE)
+        text = text.replace("docker.io/library/python:3.15-slim", IMAGE)
         return operator.run(re.sub(r"(?m)^peerd (join|leave) .*", r"\g<0> <<< y", text))
 
     assert answers(follow("Run the application")) == {"east": 40}

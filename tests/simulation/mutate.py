@@ -103,7 +103,7 @@ def _run(which, seeds):
     done = subprocess.run(command, cwd=mutants.ROOT, capture_output=True, text=True, check=False)
     try:
         return json.loads(done.stdout.splitlines()[-1])
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return {"guarantee": "", "seed": 0, "error": f"it cannot be run: {done.stderr[-300:]}"}
 
 

@@ -38,7 +38,7 @@ def _fits(name: str, path: str) -> bool:
     words, oldest, newest = _FITTING[name]
     try:
         done = subprocess.run([path, *words.split()], capture_output=True, text=True, timeout=60, check=True)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return False
     return oldest <= minor_version(done.stdout + done.stderr) <= newest
 

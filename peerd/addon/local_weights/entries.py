@@ -78,7 +78,7 @@ class Demand(Record, frozen=True):
         """Whether the hostname is the Service's own."""
         return self.host == self.service.service.hostname
 
-    def refused(self, obstacle: str) -> "Demand":
+    def refused(self, obstacle: str) -> Demand:
         """Return the demand without any effect, so that the shares are rounded to whole Pods."""
         return replace(self, pods=(), weight=1, selectors=(), obstacle=obstacle)
 

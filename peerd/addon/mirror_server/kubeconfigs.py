@@ -156,7 +156,7 @@ def read_entry(key: str, text: bytes) -> SecretEntry | None:
             url, str(own["request"]), certificate, own["serverKey"].encode(), token
         )
         entry = SecretEntry(key, name, _checked(credentials))
-    except (msgspec.DecodeError, LookupError, TypeError, AttributeError, ValueError, PemError):
+    except msgspec.DecodeError, LookupError, TypeError, AttributeError, ValueError, PemError:
         return None
     return entry if kubeconfig(entry) == text else None
 

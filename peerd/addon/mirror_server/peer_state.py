@@ -21,7 +21,7 @@ class ListVersion(NamedTuple):
         return f"1{round(self.known_at * 1000):014}{self.digest:019}"
 
     @classmethod
-    def parse(cls, text: str) -> "ListVersion | None":
+    def parse(cls, text: str) -> ListVersion | None:
         """Parse a request's `resourceVersion`. Return None if the client has no data yet."""
         if match := re.fullmatch(r"1([0-9]{14})([0-9]{19})", text):
             return cls(int(match[1]) / 1000, int(match[2]))

@@ -64,5 +64,5 @@ def decode(text: str) -> Reconnected:
             b64decode(text), _MOST_COMPRESSION * STORED_RENEWALS_BYTES.value
         )
         return msgspec.json.decode(plain, type=Reconnected)
-    except (ValueError, zlib.error, msgspec.DecodeError):
+    except ValueError, zlib.error, msgspec.DecodeError:
         return Reconnected()

@@ -241,7 +241,7 @@ class PeerAssignment(Record, frozen=True):
     has_lower_priority: bool = False  # the traffic distribution prefers nearer endpoints
     has_room: bool = True  # its Pods fit into its mirror
 
-    def with_envoy(self, **changes: object) -> "PeerAssignment":
+    def with_envoy(self, **changes: object) -> PeerAssignment:
         """Return a copy in which these fields of `envoy` are changed."""
         return replace(self, envoy=replace(self.envoy, **changes))
 

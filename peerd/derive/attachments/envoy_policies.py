@@ -153,7 +153,7 @@ class EnvoyPolicies:
         self._with_dry_runs = engine.union("policy groups if dry runs were enforced", enforced, self._groups)
         self._has_dry_runs = engine.distinct("whether there are dry runs", (dry_runs,), lambda _each: [ONLY])
 
-    def with_dry_runs(self, ctx: Context) -> "EnvoyPolicies | None":
+    def with_dry_runs(self, ctx: Context) -> EnvoyPolicies | None:
         """Return the policies as they would be if all dry runs were enforced; None if there is no dry run."""
         if ctx.get(self._has_dry_runs, ONLY) is None:
             return None

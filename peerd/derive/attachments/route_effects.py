@@ -38,7 +38,7 @@ class PathMatch(NamedTuple):
     how: str = ""  # exact, prefix, pathprefix, or any other way; empty for all paths
     value: str = ""
 
-    def includes(self, other: "PathMatch") -> bool:
+    def includes(self, other: PathMatch) -> bool:
         """Return whether this surely matches each path that *other* matches."""
         if self == other or other.how not in {"exact", "prefix", "pathprefix"}:
             return self == other
@@ -56,7 +56,7 @@ class Match(NamedTuple):
     port: int
     precedence: tuple[int, ...] = ()  # the greatest is tried first
 
-    def includes(self, other: "Match") -> bool:
+    def includes(self, other: Match) -> bool:
         """Return whether this surely matches each request that *other* matches."""
         return (
             self.port in {0, other.port}

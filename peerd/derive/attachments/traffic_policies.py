@@ -53,7 +53,7 @@ class TrafficPolicy(Record, frozen=True):
     locality: LocalityRule | None = None  # None: the traffic distribution decides, or else the mesh
     has_balancer: bool = False  # it sets `loadBalancer`, which has the two fields before
 
-    def with_mesh_default(self) -> "TrafficPolicy":
+    def with_mesh_default(self) -> TrafficPolicy:
         """Return the policy of an Envoy to which the mesh gives outlier detection, unless it has its own."""
         if self.detects_outliers:
             return self

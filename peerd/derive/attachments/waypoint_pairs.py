@@ -225,7 +225,9 @@ class WaypointPairs:
             [each for each in (side.enforced, *side.route_parents) if not each.foreign_waypoints]
             for side in (self.add_to(ctx, scoped, Protection()), theirs.protection)
         )
-        return len(here) == len(there) and all(map(Enforcement.matches, here + there, there + here))
+        return len(here) == len(there) and all(
+            map(Enforcement.matches, here + there, there + here, strict=True)
+        )
 
     def find(self, ctx: Context, services: Iterable[int]) -> list[GuardedService]:
         """Return our services with these digests of their names."""

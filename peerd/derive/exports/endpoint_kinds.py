@@ -7,7 +7,7 @@ them does not run for each Pod of a large service (decision D3).
 from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum, auto
 from itertools import takewhile
-from typing import Any, TypeVar
+from typing import Any
 
 from peerd.derive.exports.ready_endpoints import ReadyEndpoints
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -20,7 +20,6 @@ from peerd.model import keys
 from peerd.model.address import NetworkMode, ServicePorts, Withheld, Workload
 from peerd.model.record import Record
 
-K = TypeVar("K")
 _REVISIONS = "pod-template-hash", "rollouts-pod-template-hash", "controller-revision-hash"
 
 
@@ -150,7 +149,7 @@ def _template_owner(pod: PodFacts | None) -> str:
     return next((f"{key} {pod.workload_name}" for key in _REVISIONS if key in labels), "")
 
 
-def _by_service(
+def _by_service[K](
     engine: Engine, table: Collection[Any, K], service: Callable[[K], str]
 ) -> Collection[str, tuple[K, ...]]:
     return engine.index(f"{table.name} by service", table, lambda _key, record: (service(record),))

@@ -89,8 +89,8 @@ class Obstacles:
     def _of_kinds(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:
         # A waypoint reaches endpoints without a ztunnel too.
         outsiders = () if waypoints_of(scoped.info) else self._outsiders(ctx, key, scoped)
-        refusal = ctx.same(self._refusals.table)
-        refused = filter(None, (refusal and refusal.obstacle, *(ctx.same(self._bridge_refusals) or ())))
+        refusal, of_bridge = ctx.same(self._refusals.table), ctx.same(self._bridge_refusals) or ()
+        refused = filter(None, (refusal.obstacle if refusal else None, *of_bridge))
         return (*self._missing_ports(ctx, scoped), *outsiders, *refused) or None
 
     # -- endpoints and their ports -----------------------------------------------------------------------

@@ -24,12 +24,12 @@ class Member(Record, frozen=True):
     node: str = ""
 
     @classmethod
-    def of(cls, workload: Workload, family: IPFamilies, port: int = HBONE_PORT) -> "Member":
+    def of(cls, workload: Workload, family: IPFamilies, port: int = HBONE_PORT) -> Member:
         capacity = workload.weight
         locality = workload.locality or shared(Locality())
         return cls(family.choose(workload.addresses), port, capacity, locality, workload.node)
 
-    def times(self, factor: int) -> "Member":
+    def times(self, factor: int) -> Member:
         return msgspec.structs.replace(self, weight=self.weight * factor)
 
 

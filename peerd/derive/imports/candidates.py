@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from heapq import nsmallest
 from itertools import chain
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import xxhash
 
@@ -24,10 +24,8 @@ from peerd.limits import TOLD_GATEWAYS, TOLD_NODES
 from peerd.model.federation import DataPlaneAddress, GatewayHistory, HostPort, PeerInfo
 from peerd.model.gateway_history import host_port
 
-_Address = TypeVar("_Address")
 
-
-def select_addresses(addresses: Sequence[_Address], limit: int) -> tuple[_Address, ...]:
+def select_addresses[Address](addresses: Sequence[Address], limit: int) -> tuple[Address, ...]:
     """Return at most *limit* of *addresses*, in their order.
 
     The rank of an address depends only on that address, so adding or removing a node does not change the

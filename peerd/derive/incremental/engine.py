@@ -24,9 +24,7 @@ Results do not depend on the order of changes. Dirty keys are kept in insertion 
 sequence of changes always runs the same steps in the same order.
 """
 
-from __future__ import annotations
-
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import compress, islice
 from typing import Any
 
@@ -46,7 +44,7 @@ from peerd.derive.incremental.graph import (
     Union,
     View,
 )
-from peerd.derive.incremental.tables import K2, V2, Collection, Context, FlowError, K, Output, V
+from peerd.derive.incremental.tables import Collection, Context, FlowError, Output
 
 __all__ = ["Collection", "Context", "Engine", "FlowError", "Index", "Input", "Output", "Total"]
 
@@ -89,7 +87,7 @@ class Engine:
         """Make a collection that is filled through `submit`."""
         return Input(self, name)
 
-    def derive(
+    def derive[K: Hashable, V, V2](
         self,
         name: str,
         source: Collection[K, V],
@@ -105,7 +103,7 @@ class Engine:
         """
         return Derived(self, name, source, function, joined)
 
-    def derive_many(
+    def derive_many[K: Hashable, V, K2: Hashable, V2](
         self,
         name: str,
         source: Collection[K, V],
@@ -116,7 +114,7 @@ class Engine:
         """Make a collection with any number of records for each source record. *function* sets the keys."""
         return DerivedMany(self, name, source, function, joined)
 
-    def index(
+    def index[K: Hashable, V, K2: Hashable](
         self,
         name: str,
         source: Collection[K, V] | Sequence[Collection[Any, V]],
@@ -134,7 +132,7 @@ class Engine:
             return Index(self, name, sources, keys)
         return PartialIndex(self, name, sources, keys, wanted=wanted)
 
-    def index_parts(
+    def index_parts[V, K2: Hashable, V2](
         self,
         name: str,
         sources: Sequence[Collection[Any, V]],
@@ -152,25 +150,29 @@ class Engine:
             return Index(self, name, sources, keys, parts)
         return PartialIndex(self, name, sources, keys, parts, wanted=wanted)
 
-    def union(self, name: str, *sources: Collection[K, V]) -> Union[K, V]:
+    def union[K: Hashable, V](self, name: str, *sources: Collection[K, V]) -> Union[K, V]:
         """Join all records of *sources*. If two sources have the same key, the earlier source wins."""
         return Union(self, name, sources)
 
-    def filter(
+    def filter[K: Hashable, V](
         self, name: str, sources: Sequence[Collection[K, V]], keeps: Callable[[V], bool]
     ) -> Filter[K, V]:
         """Keep records for which the pure function *keeps* returns true. *sources* must not share keys."""
         return Filter(self, name, sources, keeps)
 
-    def while_any(self, switch: Collection[Any, Any], source: Collection[K, V]) -> Collection[K, V]:
+    def while_any[K: Hashable, V](
+        self, switch: Collection[Any, Any], source: Collection[K, V]
+    ) -> Collection[K, V]:
         """Keep the records of *source* only while *switch* has a record. Use it for a rare feature."""
         return Switched(self, f"{source.name}, while there are {switch.name}", source, switch)
 
-    def view(self, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]) -> View[K, V]:
+    def view[K: Hashable, V](
+        self, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]
+    ) -> View[K, V]:
         """Make a view of *source*. The view's readers run again only if *same_part*(old, new) is false."""
         return View(self, name, source, same_part)
 
-    def merge(
+    def merge[K2: Hashable, V, V2](
         self,
         name: str,
         index: Index[K2, V],
@@ -180,13 +182,13 @@ class Engine:
         """Make a collection with `merge(group)` for each group of *index*, which may have thousands."""
         return Merged(self, name, index, merge, adds_nothing)
 
-    def memo(self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:
+    def memo[K: Hashable, V](self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:
         """Make a cache of *function*: `context.ask(memo, argument)` returns `function(context, argument)`."""
         memo = Memo(self, name, function)
         self._memos.append(memo)
         return memo
 
-    def aggregate(
+    def aggregate[K2: Hashable](
         self,
         name: str,
         sources: Sequence[Collection[Any, Any]],
@@ -199,7 +201,7 @@ class Engine:
         """
         return Aggregate(self, name, sources, contributions)
 
-    def tally(
+    def tally[V, K2: Hashable, V2](
         self,
         name: str,
         source: Collection[Any, V],
@@ -208,7 +210,7 @@ class Engine:
         """Like `aggregate`, but `contributions(record)` returns a group, a kind and an amount."""
         return Tally(self, name, source, contributions)
 
-    def distinct(
+    def distinct[V, K: Hashable](
         self, name: str, sources: Sequence[Collection[Any, V]], values: Callable[[V], Iterable[K]]
     ) -> Collection[K, K]:
         """Make a collection that has each of the *values* of all records once, as key and as record."""
@@ -216,7 +218,7 @@ class Engine:
         present = self.view(f"{name}: present", sums, lambda _old, _new: True)
         return self.derive(name, present, lambda _ctx, value, _total: value)
 
-    def output(self, source: Collection[K, V]) -> Output[K, V]:
+    def output[K: Hashable, V](self, source: Collection[K, V]) -> Output[K, V]:
         """Make an `Output` that records all later changes in *source*."""
         return Output(source)
 

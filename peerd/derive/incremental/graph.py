@@ -1,13 +1,11 @@
 """The kinds of collection. engine.py makes and runs them."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, cast
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from peerd.derive.incremental.tables import K2, V2, Collection, Context, FlowError, K, Tracked, V
+from peerd.derive.incremental.tables import Collection, Context, FlowError, Tracked
 from peerd.model.record import shared
 
 if TYPE_CHECKING:
@@ -25,11 +23,11 @@ _NOTHING = Total(0, 0)
 _FEW = 16  # a group with no more members than this is always merged again
 
 
-class Input(Collection[K, V]):
+class Input[K: Hashable, V](Collection[K, V]):
     """Records from outside, changed only through `Engine.submit`."""
 
 
-class Derived(Tracked[K, V2], Generic[K, V, V2]):
+class Derived[K: Hashable, V, V2](Tracked[K, V2]):
     """At most one record, under the same key, for each record of the source."""
 
     def __init__(
@@ -62,7 +60,7 @@ class Derived(Tracked[K, V2], Generic[K, V, V2]):
             self.set(key, self._guarded(key, self._function, record, None))
 
 
-class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
+class DerivedMany[K: Hashable, V, K2: Hashable, V2](Tracked[K2, V2]):
     """Any number of records for each record of the source.
 
     If two source records give the same key, the one with the smaller source key wins. When the winning source
@@ -136,7 +134,7 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
             del self._rivals[out]
 
 
-class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
+class Index[K2: Hashable, V](Collection[K2, tuple[V, ...]]):
     """Records grouped under keys that a function returns. Each group is a tuple in key order.
 
     With *parts*, a group holds `parts(record)[group]` instead of the whole record.
@@ -211,7 +209,7 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
             self.set(key, tuple(members.records) or None)
 
 
-class PartialIndex(Index[K2, V]):
+class PartialIndex[K2: Hashable, V](Index[K2, V]):
     """An index that has only the groups whose keys are in *wanted*. Other records cost no memory.
 
     When keys become wanted, all sources are read once, in one step.
@@ -262,7 +260,7 @@ class PartialIndex(Index[K2, V]):
         super().run(key)
 
 
-class Merged(Derived[K2, tuple[V, ...], V2], Generic[K2, V, V2]):
+class Merged[K2: Hashable, V, V2](Derived[K2, tuple[V, ...], V2]):
     """`merge(group)` for each group of an index.
 
     A large group is not merged again for a new member if `adds_nothing(merged record, member)` is true.
@@ -322,7 +320,7 @@ class _Members:
         return True
 
 
-class Union(Collection[K, V]):
+class Union[K: Hashable, V](Collection[K, V]):
     """The records of several collections. If two of them have the same key, the earlier collection wins."""
 
     def __init__(self, engine: Engine, name: str, sources: Sequence[Collection[K, V]]) -> None:
@@ -340,7 +338,7 @@ class Union(Collection[K, V]):
         self.set(key, None)
 
 
-class View(Collection[K, V]):
+class View[K: Hashable, V](Collection[K, V]):
     """The records of another collection, for functions that read only a part of each record.
 
     These functions run again only if `same_part(old, new)` is false. The records themselves are not copied.
@@ -359,7 +357,7 @@ class View(Collection[K, V]):
             self._announce(key, old, new)
 
 
-class Filter(Collection[K, V]):
+class Filter[K: Hashable, V](Collection[K, V]):
     """The records for which a pure function returns true. The sources must not share keys.
 
     A change to a record that is filtered out costs only one call of the function. No dependency is stored.
@@ -387,7 +385,7 @@ class Filter(Collection[K, V]):
         self.set(key, None)
 
 
-class Switched(Filter[K, V]):
+class Switched[K: Hashable, V](Filter[K, V]):
     """All records of *source* while *switch* has any record, and otherwise none."""
 
     def __init__(
@@ -402,7 +400,7 @@ class Switched(Filter[K, V]):
             self.dirty.update(dict.fromkeys(self._sources[0].values))
 
 
-class Memo(Tracked[K, V]):
+class Memo[K: Hashable, V](Tracked[K, V]):
     """A function whose results are kept while something depends on them. Call it through `Context.ask`.
 
     Results are never None. Many records, such as all Pods of a ReplicaSet, can share one result. The result
@@ -462,7 +460,7 @@ class Memo(Tracked[K, V]):
         self._unwatched.clear()
 
 
-class Aggregate(Collection[K2, Total], Generic[K2]):
+class Aggregate[K2: Hashable](Collection[K2, Total]):
     """Sums over the records of some collections. A changed record updates only the groups that it is in."""
 
     def __init__(
@@ -508,10 +506,10 @@ class Aggregate(Collection[K2, Total], Generic[K2]):
         self.set(key, Total(records, amount) if records else None)
 
 
-class Tally(Collection[K2, frozenset[tuple[V2, int]]], Generic[K2, V2]):
+class Tally[K2: Hashable, V2](Collection[K2, frozenset[tuple[V2, int]]]):
     """For each group, the sums by kind. A changed record costs as much as its groups have kinds."""
 
-    def __init__(
+    def __init__[V](
         self,
         engine: Engine,
         name: str,

@@ -6,7 +6,7 @@ from typing import Any
 
 from peerd.derive.incremental.engine import Engine
 from peerd.derive.incremental.graph import Memo, Union, View
-from peerd.derive.incremental.tables import Collection, K, V
+from peerd.derive.incremental.tables import Collection
 from peerd.limits import GRADUAL_CHANGES, GRADUAL_READERS, hit
 
 GROUPS_IN_STEP = 64
@@ -14,7 +14,7 @@ GROUPS_IN_STEP = 64
 _Reader = tuple[Collection[Any, Any], Any]  # a collection, and the key that it derives
 
 
-class Gradual(View[K, V]):
+class Gradual[K: Hashable, V](View[K, V]):
     """A view whose readers wait in a queue if `can_wait(old, new)` is true, and otherwise run all at once.
 
     Only a few run in each batch, so that other changes are not delayed. `replaced` holds the old records of a
@@ -89,7 +89,7 @@ class Gradual(View[K, V]):
             self.dirty[None] = None
 
 
-class Stepwise(Gradual[K, V]):
+class Stepwise[K: Hashable, V](Gradual[K, V]):
     """The same queue for results that must not show half a change. Each reader's key is a pair.
 
     Readers whose keys end alike run in one step, even if they read different records. The engine's
@@ -112,7 +112,7 @@ class Stepwise(Gradual[K, V]):
             self.engine.step_size = 1
 
 
-class AfterSteps(Union[K, V]):
+class AfterSteps[K: Hashable, V](Union[K, V]):
     """The records of *source*, which change here only with the last step. Make it after each `Stepwise`."""
 
     def __init__(self, engine: Engine, name: str, source: Collection[K, V]) -> None:

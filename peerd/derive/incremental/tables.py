@@ -3,20 +3,13 @@
 engine.py makes and runs the collections. graph.py defines each kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Hashable, Iterable, ValuesView
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from peerd.derive.incremental.engine import Engine
     from peerd.derive.incremental.graph import Memo
-
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
-K2 = TypeVar("K2", bound=Hashable)
-V2 = TypeVar("V2")
 
 
 class FlowError(ValueError):
@@ -69,7 +62,7 @@ class _Edge:
 _Lookups = tuple[Any, ...]
 
 
-class Collection(Generic[K, V]):
+class Collection[K: Hashable, V]:
     """A keyed table of records. Read `values` only between batches; transformations use `Context`.
 
     Set `common` if the table has one or two records and nearly all dependent keys read them. Then the table
@@ -188,18 +181,18 @@ class Context:
         self._lookups: dict[tuple[_Edge, Any], None] = {}
         self._key: Any = None
 
-    def get(self, table: Collection[K, V], key: K) -> V | None:
+    def get[K: Hashable, V](self, table: Collection[K, V], key: K) -> V | None:
         """Return the record of *key* in *table*, or None. For an index, that is a tuple of the members."""
         edge = table._edges.get(self._owner) or table.edge(self._owner)  # noqa: SLF001 - the hot path
         if edge.is_stored:
             self._lookups[edge, key] = None
         return table.values.get(key)
 
-    def find(self, index: Collection[K2, tuple[V2, ...]], key: K2) -> tuple[V2, ...]:
+    def find[K2: Hashable, V2](self, index: Collection[K2, tuple[V2, ...]], key: K2) -> tuple[V2, ...]:
         """Return the records of an index's group, in the order of their keys; empty if there are none."""
         return self.get(index, key) or ()
 
-    def ask(self, memo: Memo[K, V], argument: K) -> V:
+    def ask[K: Hashable, V](self, memo: Memo[K, V], argument: K) -> V:
         """Return the memo's result for *argument*. The first call computes it."""
         edge = memo._edges.get(self._owner) or memo.edge(self._owner)  # noqa: SLF001 - the hot path
         self._lookups[edge, argument] = None
@@ -208,7 +201,7 @@ class Context:
         except KeyError:
             return memo.compute(argument)
 
-    def same(self, table: Collection[K, V]) -> V | None:
+    def same[K: Hashable, V](self, table: Collection[K, V]) -> V | None:
         """Return the record that a joined *table* has for the current key. No dependency is stored."""
         return table.values.get(self._key)
 
@@ -222,14 +215,14 @@ class UntrackedRead(Context):
         super().__init__(owner)
         self._key = key
 
-    def get(self, table: Collection[K, V], key: K) -> V | None:
+    def get[K: Hashable, V](self, table: Collection[K, V], key: K) -> V | None:
         return table.values.get(key)
 
-    def ask(self, memo: Memo[K, V], argument: K) -> V:
+    def ask[K: Hashable, V](self, memo: Memo[K, V], argument: K) -> V:
         return memo.values[argument] if argument in memo.values else memo.function(self, argument)
 
 
-class Tracked(Collection[K, V]):
+class Tracked[K: Hashable, V](Collection[K, V]):
     """A collection whose records are computed by a function that reads other collections."""
 
     def __init__(self, engine: Engine, name: str) -> None:
@@ -293,7 +286,7 @@ class Tracked(Collection[K, V]):
             edge.forget(looked_at, key)
 
 
-class Output(Generic[K, V]):
+class Output[K: Hashable, V]:
     """The changes in a collection since the last `take`: pairs of key and record (None if it was removed).
 
     `Engine.work` makes the pairs and frees the replaced records, a few at a time. So `take` is fast even

@@ -174,7 +174,7 @@ def _first_two(_ctx: Context, _place: bytes, group: tuple[WorkloadEntry, ...]) -
     return tuple((created, namespace) for namespace, created in list(oldest.items())[:2])
 
 
-def _longest_prefixes(_key: str, owner: "PodFacts | tuple[bytes, ...]") -> Iterable[tuple[bytes, int]]:
+def _longest_prefixes(_key: str, owner: PodFacts | tuple[bytes, ...]) -> Iterable[tuple[bytes, int]]:
     addresses = owner if isinstance(owner, tuple) else owner.addresses
     return [(address[: _PREFIXES[len(address)][-1]], 1) for address in addresses]
 

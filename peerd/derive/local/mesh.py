@@ -2,7 +2,7 @@
 
 import difflib
 from collections.abc import Iterator, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -26,7 +26,6 @@ from peerd.model.record import Record
 # A table that holds only one record uses this key.
 ONLY = ""
 
-_Object = TypeVar("_Object", bound=KubeObject)
 _FIELDS = {field.encode_name: field for field in msgspec.structs.fields(MeshConfig)}
 
 
@@ -253,7 +252,7 @@ class Mesh:
         """Whether an object counts, by its revision and the discovery selectors (wire-contract §4.1)."""
         return in_revision(meta.labels, self.of(ctx).revision) and ctx.ask(self.selected, meta.namespace)
 
-    def admit(self, ctx: Context, _key: str, obj: _Object) -> _Object | None:
+    def admit[Object: KubeObject](self, ctx: Context, _key: str, obj: Object) -> Object | None:
         return obj if self.is_ours(ctx, obj.metadata) else None
 
     def _selected(self, ctx: Context, namespace: str) -> bool:

@@ -6,7 +6,6 @@ An answer is True, False, or None if it depends on something that is not known.
 import ipaddress
 import re
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeVar
 
 from peerd.derive.unknown_answers import all_of, any_of
 from peerd.model.address import Workload
@@ -21,8 +20,6 @@ from peerd.model.authorization import (
 )
 from peerd.model.identity import SpiffeId
 from peerd.model.record import Record
-
-T = TypeVar("T")
 
 
 class Connection(Record, frozen=True):
@@ -145,7 +142,7 @@ def applies(policy: Authorization, workload: Workload) -> bool:
     return policy.scope is PolicyScope.GLOBAL or policy.resource_name in workload.authorization_policies
 
 
-def _field(wanted: Sequence[T], unwanted: Sequence[T], test: Callable[[T], bool | None]) -> bool | None:
+def _field[T](wanted: Sequence[T], unwanted: Sequence[T], test: Callable[[T], bool | None]) -> bool | None:
     excluded = any_of(map(test, unwanted))
     return all_of((not wanted or any_of(map(test, wanted)), None if excluded is None else not excluded))
 

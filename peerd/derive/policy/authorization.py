@@ -85,7 +85,7 @@ class _Converter:
         for clause in rule:
             callers = [self._principals(entry) for entry in clause]
             is_exact &= all(each.is_exact for each in callers)
-            matches = list(map(self._match, clause, callers))
+            matches = list(map(self._match, clause, callers, strict=True))
             clauses.append(Clause(() if None in matches else tuple(filter(None, matches))))
         if self._allows and not is_exact:
             clauses.append(only_accepted(self._domains.accepted))

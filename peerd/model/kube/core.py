@@ -65,7 +65,7 @@ class ConfigMap(KubeObject, frozen=True):
     data: dict[str, str] = {}
 
 
-def _default_protocol(port: "ContainerPort | ServicePort | EndpointPort") -> None:
+def _default_protocol(port: ContainerPort | ServicePort | EndpointPort) -> None:
     """Read an empty protocol as TCP, as the API server does."""
     if not port.protocol:
         msgspec.structs.force_setattr(port, "protocol", "TCP")

@@ -62,7 +62,7 @@ class ObjectKey(Record, frozen=True, order=True):
     name: str
 
     @classmethod
-    def parse(cls, text: str) -> "ObjectKey":
+    def parse(cls, text: str) -> ObjectKey:
         namespace, slash, name = text.partition("/")
         return cls(namespace, name) if slash else cls("", text)
 

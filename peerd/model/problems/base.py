@@ -1,11 +1,9 @@
 """How a problem is declared, and how it becomes a `Diagnostic`."""
 
 from string import Formatter
-from typing import ClassVar, Generic, TypeVarTuple
+from typing import ClassVar
 
 from peerd.model.diagnostic import Diagnostic, Level
-
-Arguments = TypeVarTuple("Arguments")
 
 OR_RUN_ISTIOD = "; or run an istiod, with peerd in mode addon"
 """The end of a fix for a cluster without an istiod, if its owner may want what only Envoys can do."""
@@ -22,7 +20,7 @@ class Area:
         return diagnostic.code in vars(cls)
 
 
-class Problem(Generic[*Arguments]):
+class Problem[*Arguments]:
     """One kind of problem. Its name in its `Area` is its code, which never changes after a release.
 
     *text* says what is wrong, and *fix* what to do. Both are templates for `str.format`. The type arguments
@@ -70,19 +68,19 @@ class Problem(Generic[*Arguments]):
         return self("", "", *arguments)
 
 
-class Error(Problem[*Arguments]):
+class Error[*Arguments](Problem[*Arguments]):
     """Calls fail, or peerd ignores the object or a part of it. `peerd check` fails."""
 
     severity = Level.ERROR
 
 
-class Warn(Problem[*Arguments]):
+class Warn[*Arguments](Problem[*Arguments]):
     """peerd uses the object, but the effect is probably not what its owner meant."""
 
     severity = Level.WARNING
 
 
-class Info(Problem[*Arguments]):
+class Info[*Arguments](Problem[*Arguments]):
     """Nothing is wrong, but the owner may want to know."""
 
     severity = Level.INFO

@@ -1,10 +1,7 @@
 """HTML elements. All text is escaped, and characters that control the writing direction are made visible."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from html import escape
-from typing import TypeAlias
 
 from peerd.model.printable import printable
 
@@ -17,7 +14,7 @@ class Markup(str):
     __slots__ = ()
 
 
-Content: TypeAlias = "str | Iterable[Content]"
+type Content = str | Iterable[Content]
 
 
 def element(name: str, /, *content: Content, **attributes: str | int | None) -> Markup:

@@ -201,7 +201,7 @@ def _table(table: Table, rows: Iterable[Row]) -> Markup:
         "table",
         element("caption", f"{table.title}, the worst first", class_="hidden"),
         element("thead", element("tr", *head, role="row"), role="rowgroup"),
-        element("tbody", *map(partial(_row, titles), shown, why), role="rowgroup"),
+        element("tbody", *map(partial(_row, titles), shown, why, strict=True), role="rowgroup"),
         role="table",
     )
 

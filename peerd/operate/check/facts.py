@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cached_property
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -31,8 +31,6 @@ from peerd.operate.pages import (
 )
 from peerd.operate.trees import Tree, annotation, argument, label
 
-T = TypeVar("T")
-
 _LEASE = re.compile(r"peerd(-(?!certificate-lifetime).+)?")
 """The name of the writer's Lease, which may end in a revision. peerd has one other Lease."""
 
@@ -56,7 +54,7 @@ class ReplicaFacts(Record, frozen=True, gc=True, dict=True):
     problems: dict[str, str] = {}
     probes: dict[str, Tree] = {}
 
-    def page(self, page: Page[T]) -> T | None:
+    def page[T](self, page: Page[T]) -> T | None:
         """Return the records of *page*, or None if it was not read; raises UnknownError."""
         if page not in self._decoded:
             self._decoded[page] = _decoded(page, self.pages.get(page.name))
@@ -76,7 +74,7 @@ class ReplicaFacts(Record, frozen=True, gc=True, dict=True):
         return () if probe is None else probe.to(plane) or ()
 
 
-def _decoded(page: Page[T], content: object) -> T | None:
+def _decoded[T](page: Page[T], content: object) -> T | None:
     try:
         return None if content is None else page.decode(content)
     except OtherVersionError as error:
@@ -115,11 +113,11 @@ class ClusterFacts(Record, frozen=True, gc=True, dict=True):
             return ""
         return f"; if the one in {' or '.join(namespaces[:3])} is yours, add its namespace to {OPTION}"
 
-    def pages(self, page: Page[T]) -> list[T]:
+    def pages[T](self, page: Page[T]) -> list[T]:
         """Return *page* of each replica that has it; raises UnknownError."""
         return [content for replica in self.replicas if (content := replica.page(page)) is not None]
 
-    def page(self, page: Page[T]) -> T:
+    def page[T](self, page: Page[T]) -> T:
         """Return *page* of the first replica that has it; raises UnknownError."""
         for replica in self.replicas:
             if (content := replica.page(page)) is not None:
@@ -143,7 +141,7 @@ class ClusterFacts(Record, frozen=True, gc=True, dict=True):
         """The problems that any replica reports."""
         return sorted({problem for page in self.pages(DIAGNOSTICS) for problem in page})
 
-    def trusts(self, other: "ClusterFacts") -> bool | None:
+    def trusts(self, other: ClusterFacts) -> bool | None:
         """Whether this cluster accepts the root of *other* for its trust domain; None if that is unknown."""
         try:
             root = other.overview.certificates.root

@@ -5,7 +5,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -42,8 +42,6 @@ from peerd.operate.overview import BASICS
 from peerd.operate.pages import PEERS
 from peerd.operate.port_forward import PortForward
 from peerd.operate.trees import Tree, arguments, is_ready
-
-T = TypeVar("T")
 
 _PROBE_SECONDS = 60.0
 """No new dial starts after this many seconds. Each dial takes up to 20 s if there is no answer."""
@@ -229,7 +227,7 @@ async def _replica(cluster: Cluster, replica: Replica, forward: PortForward, *, 
     )
 
 
-async def _in_turns(read: Callable[[T], Awaitable[Any]], names: Iterable[T]) -> list[Any]:
+async def _in_turns[T](read: Callable[[T], Awaitable[Any]], names: Iterable[T]) -> list[Any]:
     """Read only a few things at a time, because each needs a connection, and so a TLS handshake."""
     turns = asyncio.Semaphore(4)
 

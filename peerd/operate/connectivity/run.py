@@ -5,7 +5,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
 from itertools import permutations
-from typing import TypeVar
 
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
@@ -28,7 +27,6 @@ from peerd.operate.errors import CLUSTER_ERRORS, NotDoneError, explain, refusals
 from peerd.transport.tasks import first_of
 
 _REMOVAL_SECONDS = 120.0
-_T = TypeVar("_T")
 
 
 class Wanted(Record, frozen=True):
@@ -146,7 +144,7 @@ class Run:
         done = await asyncio.gather(*(self._attempt(each.member.name, one(each)) for each in sandboxes))
         return list(filter(None, done))
 
-    async def _attempt(self, where: str, work: Awaitable[_T]) -> _T | None:
+    async def _attempt[T](self, where: str, work: Awaitable[T]) -> T | None:
         """Put a cluster's error into the report, so that the other clusters go on."""
         try:
             return await work

@@ -133,7 +133,7 @@ class Site:
         """Whether an istiod misses changes once it has lost a remote secret's cluster, or a mirror's id."""
         return DEAF_AFTER_REMOVAL.affects_any(self.istio.versions)
 
-    def peer(self, other: "Other") -> Peer:
+    def peer(self, other: Other) -> Peer:
         return self.journal.peers.setdefault(other.name, Peer())
 
     def note(self, peer: Peer | None = None, **fields: object) -> Later:

@@ -15,7 +15,7 @@ class PlannedStep(Record, frozen=True):
     calls: str
 
     @classmethod
-    def of(cls, step: Step) -> "PlannedStep":
+    def of(cls, step: Step) -> PlannedStep:
         title, *details = step.title.splitlines()
         return cls(step.context, title, details, step.effect)
 

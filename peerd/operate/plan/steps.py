@@ -91,17 +91,17 @@ class Later(Record, frozen=True):
     A dry run cannot call `work`, so it tries the similar writes in `like`.
     """
 
-    work: Callable[[], Awaitable["Sequence[Action] | None"]]
+    work: Callable[[], Awaitable[Sequence[Action] | None]]
     like: Sequence[Write] = ()
 
 
 class Try(Record, frozen=True):
     """Actions whose error gets `advice`. If the plan `goes_on`, it is a warning, and `otherwise` runs."""
 
-    actions: "Sequence[Action]"
+    actions: Sequence[Action]
     advice: str
     goes_on: bool = True
-    otherwise: "Sequence[Action]" = ()
+    otherwise: Sequence[Action] = ()
 
 
 Action = Write | Upgrade | Shell | Wait | Pause | Later | Try

@@ -45,5 +45,5 @@ def decode_introduction(text: str) -> Member | None:
         return None
     try:
         return decode_member(b64decode(text, validate=True)) if text else None
-    except (ValueError, DecodeError):
+    except ValueError, DecodeError:
         return None

@@ -14,7 +14,6 @@ import heapq
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from math import inf
-from typing import Generic, TypeVar
 
 from msgspec.structs import replace
 
@@ -33,8 +32,6 @@ _NOTICE_SECONDS = (
 _RETURN_SECONDS = 60.0
 _STAGGER_SECONDS = 12  # with the steps, this fits into the time for which a gateway drains
 _ASK_AGAIN_SECONDS = 0.5
-
-_Key = TypeVar("_Key", str, tuple[str, str])
 
 
 @dataclass(slots=True)
@@ -77,26 +74,24 @@ class _Reconnect:
             self.step_seconds, self.turn_seconds = _STEP_SECONDS, _TURN_SECONDS
 
 
-class ReconnectCounts(Generic[_Key]):
+class ReconnectCounts[Key: (str, tuple[str, str])]:
     """Times the steps of all reconnects. *links* names the peers that one loads. Times are monotonic."""
 
-    def __init__(
-        self, budget: WorkBudget, links: Callable[[_Key], Collection[str]] = lambda _key: ()
-    ) -> None:
-        self._links: Callable[[_Key], Collection[str]] = links
+    def __init__(self, budget: WorkBudget, links: Callable[[Key], Collection[str]] = lambda _key: ()) -> None:
+        self._links: Callable[[Key], Collection[str]] = links
         self._budget = budget
-        self._counts: dict[_Key, _Reconnect] = {}
-        self._stored: frozenset[_Key] = frozenset()
+        self._counts: dict[Key, _Reconnect] = {}
+        self._stored: frozenset[Key] = frozenset()
         self._asked_at = -inf  # when the budget last left some reconnects waiting
 
-    def parts(self, key: _Key) -> int:
+    def parts(self, key: Key) -> int:
         return self._counts[key].parts if key in self._counts else 0
 
-    def to_store(self) -> list[_Key]:
+    def to_store(self) -> list[Key]:
         """Return the keys whose counts stand at 4, or will."""
         return sorted(key for key, reconnect in self._counts.items() if reconnect.goal)
 
-    def follow_store(self, keys: Collection[_Key], now: float, *, at_once: bool) -> None:
+    def follow_store(self, keys: Collection[Key], now: float, *, at_once: bool) -> None:
         """Receive the stored *keys*. A replica that has served nobody yet takes them over *at_once*."""
         changed, self._stored = self._stored.symmetric_difference(keys), frozenset(keys)
         parts = RECONNECT_PARTS if at_once else 0
@@ -108,10 +103,10 @@ class ReconnectCounts(Generic[_Key]):
             if reconnect and reconnect.parts == reconnect.goal != self._stored_parts(key):
                 reconnect.waits_since = now
 
-    def forget(self, key: _Key) -> None:
+    def forget(self, key: Key) -> None:
         self._counts.pop(key, None)
 
-    def begin(self, keys: Iterable[_Key], start: float, *, is_urgent: bool) -> None:
+    def begin(self, keys: Iterable[Key], start: float, *, is_urgent: bool) -> None:
         """Reconnect *keys* from the time *start* on. Urgent ones skip the budget, but still start in turn."""
         wanted = sorted(keys)
         for position, key in enumerate(wanted):
@@ -120,7 +115,7 @@ class ReconnectCounts(Generic[_Key]):
             reconnect.wanted = max(own, reconnect.wanted or own)
             reconnect.is_urgent |= is_urgent
 
-    def hurry(self, key: _Key, seconds: float) -> None:
+    def hurry(self, key: Key, seconds: float) -> None:
         """Reconnect *key* within *seconds*, even if a running count must end first.
 
         The steps get shorter before the turn does, because istiod may merge steps without harm.
@@ -132,10 +127,10 @@ class ReconnectCounts(Generic[_Key]):
         reconnect.step_seconds = min(reconnect.step_seconds, step)
         reconnect.turn_seconds = min(reconnect.turn_seconds, max(_SHORTEST_TURN, seconds - steps * step))
 
-    def due(self, now: float) -> list[_Key]:
+    def due(self, now: float) -> list[Key]:
         """Take the steps that are due, and return their keys."""
-        stepped: list[_Key] = []
-        waiting: list[_Key] = []
+        stepped: list[Key] = []
+        waiting: list[Key] = []
         for key, reconnect in list(self._counts.items()):
             if (due := reconnect.due(self._stored_parts(key))) <= now:
                 is_free = reconnect.is_urgent or reconnect.is_hurried or reconnect.parts != reconnect.end
@@ -155,7 +150,7 @@ class ReconnectCounts(Generic[_Key]):
         first = min(times, default=inf)
         return None if first == inf else max(first, self._asked_at + _ASK_AGAIN_SECONDS)
 
-    def _stored_parts(self, key: _Key) -> int:
+    def _stored_parts(self, key: Key) -> int:
         return RECONNECT_PARTS if key in self._stored else 0
 
 

@@ -1,7 +1,7 @@
 """Encodes and decodes the resources that peers exchange (api/peering/v1)."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
@@ -54,7 +54,6 @@ from peerd.xds.core.protobuf import any_header, frame, version_of
 
 PEER_INFO_NAME = "self"
 
-_Message = TypeVar("_Message", bound=Message)
 _SCOPES = {FederationScope.GLOBAL: pb.GLOBAL, FederationScope.SEGMENT: pb.SEGMENT}
 _SCOPES_BY_VALUE = {wire: scope for scope, wire in _SCOPES.items()}
 _FAMILIES = {IPFamilies.IPV4_ONLY: "IPv4", IPFamilies.IPV6_ONLY: "IPv6"}
@@ -478,7 +477,7 @@ def _plain(value: object) -> Any:
     return int(value) if isinstance(value, float) else value
 
 
-def _parse(kind: type[_Message], payload: bytes, *required: str) -> _Message:
+def _parse[M: Message](kind: type[M], payload: bytes, *required: str) -> M:
     """Raise DecodeError if *payload* is no such message, or if one of the *required* fields is empty."""
     try:
         message = kind.FromString(payload)

@@ -57,7 +57,7 @@ def restore_info(stored: StoredPeer, local: LocalCluster, remote: RemotePeer | N
                 if remote is not None:
                     check_info(remote, info, local)
                     _check_origin(stored.origin, remote)
-            except (DecodeError, PeerRefusedError, PeerIsSelfError):
+            except DecodeError, PeerRefusedError, PeerIsSelfError:
                 return None
             return None if syntax_error(info) else info
     return None

@@ -50,7 +50,7 @@ class PeerSession:
         self.in_sync = False
         """Whether every requested type is in sync."""
 
-    def prepare(self) -> Generator[None, None, None]:
+    def prepare(self) -> Generator[None]:
         """Copy the versions and compute their digests, yielding regularly so that other tasks can run.
 
         Without this call, `settle` does the same work in one step.

@@ -17,7 +17,6 @@ from bisect import bisect_left, insort
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
-from typing import TypeVar
 
 import structlog
 from msgspec.structs import replace
@@ -46,8 +45,6 @@ _FIRST_ANSWER_SECONDS = 120.0  # a cluster stays open this long for a link whose
 _UPGRADE_SECONDS = 600.0  # callers come to a new replica only when the old ones have stopped
 _REDIAL_SECONDS = 1.0
 _RECENT_PROOFS = 32  # a new caller's proof comes just before its first stream, and lists its former CAs
-
-Key = TypeVar("Key")
 
 
 class LinkedClusters:
@@ -327,7 +324,7 @@ def _id_of(key: KnownCluster) -> str:
     return _ANY_ID if key.cluster.startswith(_NAMELESS) else key.cluster.removeprefix(CALLER)
 
 
-def _add(counts: Counter[Key], key: Key, step: int) -> int:
+def _add[Key](counts: Counter[Key], key: Key, step: int) -> int:
     """Change a count, and return it. A count of 0 is removed."""
     count = counts[key] = counts[key] + step
     if not count:

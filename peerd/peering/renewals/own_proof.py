@@ -73,5 +73,5 @@ class OwnProof:
 def _read(text: bytes, otherwise: OwnSuccession) -> OwnSuccession:
     try:
         return msgspec.json.decode(text, type=OwnSuccession)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return otherwise

@@ -28,11 +28,11 @@ class Followed(Record, frozen=True):
         others = {ca for ca, until in (*self.former.items(), *self.unconfirmed.items()) if until > now}
         return self.current, *sorted(others - {self.current})
 
-    def moved(self, current: str, former: Mapping[str, int], made: int, now: float) -> "Followed":
+    def moved(self, current: str, former: Mapping[str, int], made: int, now: float) -> Followed:
         ends = {ca: until for ca, until in {**self.former, **former}.items() if until > now and ca != current}
         return Followed(current, _latest(ends), made, resets=self.resets)
 
-    def answered(self, issuer: str, now: float) -> "Followed":
+    def answered(self, issuer: str, now: float) -> Followed:
         """Take the CA at the address of a link without a pin. One that never answered there ends at once."""
         former = {self.current: int(now) + UNCONFIRMED_SECONDS} if self.made else {}
         return self.moved(issuer, former, self.made + 1, now).with_unconfirmed(self.unconfirmed)
@@ -42,7 +42,7 @@ class Followed(Record, frozen=True):
         ends = (*self.former.values(), *self.unconfirmed.values())
         return min((until for until in ends if until > now), default=math.inf)
 
-    def offered(self, successor: str, former: Mapping[str, int], now: float) -> "Followed":
+    def offered(self, successor: str, former: Mapping[str, int], now: float) -> Followed:
         """Accept *successor* and the CAs before it for a while, next to the current one."""
         end = int(now) + UNCONFIRMED_SECONDS
         if self.unconfirmed.get(successor, 0) > end - _EXTENSION_SECONDS:
@@ -50,19 +50,19 @@ class Followed(Record, frozen=True):
         between = {ca: min(until, end) for ca, until in former.items() if ca != self.current}
         return self.with_unconfirmed(between | {successor: end})
 
-    def pinned_again(self, issuer: str) -> "Followed":
+    def pinned_again(self, issuer: str) -> Followed:
         others = dict.fromkeys((*self.ended, *self.former, *self.unconfirmed, self.current))
         ended = tuple(ca for ca in others if ca != issuer)[-SUCCESSION_TERMS.value :]
         return Followed(issuer, resets=self.resets + 1, ended=ended)
 
-    def merged(self, other: "Followed") -> "Followed":
+    def merged(self, other: Followed) -> Followed:
         """Return the newer record. What the operator has done counts more than any proof."""
         ours, theirs = (self.resets, self.made), (other.resets, other.made)
         if ours == theirs:
             return self.with_unconfirmed(other.unconfirmed)
         return self if ours > theirs else other
 
-    def with_unconfirmed(self, more: Mapping[str, int]) -> "Followed":
+    def with_unconfirmed(self, more: Mapping[str, int]) -> Followed:
         later = {ca: until for ca, until in more.items() if until > self.unconfirmed.get(ca, 0)}
         return msgspec.structs.replace(self, unconfirmed=_latest(self.unconfirmed | later)) if later else self
 
@@ -94,5 +94,5 @@ def write_records(records: Records) -> bytes:
 def read_records(text: bytes) -> Records:
     try:
         return dict(msgspec.json.decode(text, type=list[tuple[KnownCluster, Followed]]))
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return {}  # the peers prove it again

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Generator, Hashable, Iterable, Iterator, Mapping
 from collections.abc import Collection as Sized
 from operator import attrgetter
-from typing import TypeVar
 
 from peerd.limits import RESPONSE_BYTES, hit
 from peerd.model.address import parse_address_key
@@ -63,9 +62,6 @@ def with_aliases(resource: Resource) -> bytes:
         resource.frame, b"".join(numbered_field(_ALIASES, alias.encode()) for alias in resource.alias_keys())
     )
 
-
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 
 _SLICE = 1_000  # process this many names (2 ms), then let other tasks run
 
@@ -161,7 +157,7 @@ class Collection:
         present = self._current.get(resource.name)
         return present is not None and present.frame == resource.frame
 
-    def prepare(self, pending: Mapping[str, Resource | None]) -> Generator[None, None, "Prepared"]:
+    def prepare(self, pending: Mapping[str, Resource | None]) -> Generator[None, None, Prepared]:
         """Compute, in slices, what will change when *pending* is published. Nothing changes yet."""
         window = Prepared()
         current = self._current
@@ -195,7 +191,7 @@ class Collection:
         return window
 
     def publish(
-        self, revision: int, window: "Prepared", coming: Iterable[Mapping[str, Resource | None]] = ()
+        self, revision: int, window: Prepared, coming: Iterable[Mapping[str, Resource | None]] = ()
     ) -> tuple[Published, ...]:
         """Publish a prepared *window*, and return the changes in order.
 
@@ -347,7 +343,7 @@ def _in_order(
     return [*map(frame, first), *map(frame, rest)]
 
 
-def _add(index: dict[K, set[str] | str], token: K, name: str) -> None:
+def _add[K: Hashable](index: dict[K, set[str] | str], token: K, name: str) -> None:
     names = index.setdefault(token, name)
     if not isinstance(names, str):
         names.add(name)
@@ -355,12 +351,12 @@ def _add(index: dict[K, set[str] | str], token: K, name: str) -> None:
         index[token] = {names, name}
 
 
-def _remove(table: dict[K, V], keys: Iterable[K]) -> None:
+def _remove[K: Hashable, V](table: dict[K, V], keys: Iterable[K]) -> None:
     for key in keys:
         del table[key]
 
 
-def _discard(index: dict[K, set[str] | str], name: str, tokens: Iterable[K]) -> None:
+def _discard[K: Hashable](index: dict[K, set[str] | str], name: str, tokens: Iterable[K]) -> None:
     for token in tokens:
         names = index.get(token)
         if isinstance(names, set):

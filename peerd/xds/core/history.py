@@ -154,7 +154,7 @@ class VersionIndex:
         self._free: list[int] = []
         self.complete = False
 
-    def making(self) -> Generator[None, None, None]:
+    def making(self) -> Generator[None]:
         """Add the names to the index, in slices. Several callers may do this at once."""
         while not self.complete:
             names = tuple(islice(self._remaining, _SLICE))

@@ -50,7 +50,7 @@ class Resuming:
                 for _ in self.compare():
                     pass
 
-    def compare(self) -> Generator[None, None, None]:
+    def compare(self) -> Generator[None]:
         """Compare all waiting lists of versions, in slices.
 
         The caller must run the iterator to its end. Raises the same errors as `begin`.

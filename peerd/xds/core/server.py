@@ -136,7 +136,7 @@ class DeltaServer:
         """Whether `compare` has work."""
         return self._resuming.waiting
 
-    def compare(self) -> Generator[None, None, None]:
+    def compare(self) -> Generator[None]:
         """Compare the versions of a resuming client, in slices. Run the iterator to its end.
 
         Raises:

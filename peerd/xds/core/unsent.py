@@ -46,7 +46,7 @@ class UnsentAddresses(Collection):
         return self._records.keys()
 
     def resources(self) -> Iterable[Resource]:
-        return map(encode_address, list(self._records.values()), list(self._records))
+        return map(encode_address, list(self._records.values()), list(self._records), strict=True)
 
     def resolve(self, key: str) -> tuple[str, ...]:
         if key in self._records:

@@ -66,7 +66,7 @@ class Peerd(Cluster):
         if changes := self.held.replace(trees):
             self.apply(changes)
 
-    def receive(self, sender: "Peerd") -> bool:
+    def receive(self, sender: Peerd) -> bool:
         """Return whether the *sender* had anything new."""
         told = sender.info, exports_for(self.name, sender), pods_for(self.name, sender), self.network
         if self.received.get(sender.name) == told:

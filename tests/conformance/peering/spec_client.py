@@ -121,7 +121,7 @@ class Response:
     sync: tuple[int, str] | None = None
 
     @classmethod
-    def parse(cls, message: bytes) -> "Response":
+    def parse(cls, message: bytes) -> Response:
         top = fields(message)
         response = cls(string(top, 4), string(top, 5), string(top, 1))
         for raw in top.get(2, []):
@@ -163,7 +163,7 @@ class Connection:
     @classmethod
     async def open(
         cls, host: str, port: int, certificate: bytes | None, key: bytes, roots: bytes
-    ) -> "Connection":
+    ) -> Connection:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.check_hostname = False

@@ -123,7 +123,7 @@ class Setup(Struct, omit_defaults=True, forbid_unknown_fields=True):
         network = EAST.network if place.flat or key == "east" else name
         return Site(name, NUMBERS[key], network, place.region)
 
-    def copy(self) -> "Setup":
+    def copy(self) -> Setup:
         return parse(self.text())
 
     def text(self) -> str:

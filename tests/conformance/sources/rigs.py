@@ -147,7 +147,7 @@ class FakeRig:
 class PagingTransport(HttpTransport):
     """Makes the API server refuse streamed lists. test_rbac.py uses a server that really cannot stream."""
 
-    async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[bytes, None]:
+    async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[bytes]:
         if "sendInitialEvents" in query:
             query = {**query, "resourceVersionMatch": "Exact"}  # not allowed together
         async with aclosing(super().stream(path, query=query)) as events:

@@ -116,6 +116,6 @@ async def _answers(channel, seconds):
     try:
         async with asyncio.timeout(seconds):
             await (await channel.open("PING")).receive()
-    except (StreamClosed, TimeoutError):
+    except StreamClosed, TimeoutError:
         return False
     return True

@@ -78,7 +78,7 @@ class Reflector:
         except _PASSING:
             await self._backoff.wait()
             return
-        except (ConnectionResetError, TimeoutError):
+        except ConnectionResetError, TimeoutError:
             pass  # like a normal end
         finally:
             self.at = ""

@@ -83,7 +83,7 @@ class Client:
                 self._connection.request(method, path, body, dict(headers))
                 response = self._connection.getresponse()
                 return response.status, response.read()
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 self.close()
                 if fresh or attempt:  # retry only once, and only on a reused connection
                     raise

@@ -53,6 +53,6 @@ def until_served(admin: Client) -> None:
 def _served(admin: Client, spec: dict[str, Any], version: str) -> bool:
     try:
         admin.items(f"{spec['group']}/{version}", spec["names"]["kind"])
-    except (LookupError, ApiFailure):
+    except LookupError, ApiFailure:
         return False
     return True

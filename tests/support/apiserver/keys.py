@@ -51,7 +51,7 @@ def write(root: Path) -> None:
 def server_context(root: Path) -> ssl.SSLContext:
     """Return the TLS of a fake server. Like a real one, it accepts the admin's certificate.
 
-    Python's default context would refuse that from 3.13 on.
+    Python's default context would refuse that.
     """
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_verify_locations(root / "ca.pem")

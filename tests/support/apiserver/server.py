@@ -236,7 +236,7 @@ class ApiServer:
     def _is_ready(self) -> bool:
         try:
             self.admin.request("GET", "/readyz")
-        except (OSError, ApiFailure):
+        except OSError, ApiFailure:
             return False
         return True
 

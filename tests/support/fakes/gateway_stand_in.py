@@ -41,7 +41,7 @@ def pods_of(api: ApiServer, certificate: Callable[[str, str], TlsMaterial]) -> F
     async def serve(tunnel: Tunnel) -> None:
         try:
             workload = await asyncio.to_thread(ztunnel, *tunnel.authority.split(".")[:2])
-        except (ApiFailure, LookupError, OSError):
+        except ApiFailure, LookupError, OSError:
             await tunnel.accept(503)
         else:
             await workload(tunnel)

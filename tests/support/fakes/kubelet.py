@@ -31,7 +31,7 @@ class Kubelet:
         self._api = api
         self._server = AsyncExitStack()
 
-    async def __aenter__(self) -> "Kubelet":
+    async def __aenter__(self) -> Kubelet:
         routes = {
             "/portForward/{namespace}/{pod}": self.forward,
             "/portForward/{namespace}/{pod}/{uid}": self.forward,
@@ -70,7 +70,7 @@ class Kubelet:
         pod = f"{request.match_info['namespace']}/{request.match_info['pod']}"
         try:
             reader, writer = await asyncio.open_connection("127.0.0.1", self.ports[pod, port])
-        except (KeyError, OSError):
+        except KeyError, OSError:
             await socket.send_bytes(b"\x01" + f"nothing listens on port {port}: connection refused".encode())
             await socket.close()
             return socket

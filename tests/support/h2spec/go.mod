@@ -1,7 +1,7 @@
 // h2spec, the conformance suite for HTTP/2; built by `make h2spec`.
 module peerd/tests/support/h2spec
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/summerwind/h2spec/cmd/h2spec
 

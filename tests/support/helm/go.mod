@@ -1,7 +1,7 @@
 // helm, kubectl and promtool, as tests run them; built by `make helm`.
 module peerd/tests/support/helm
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/prometheus/prometheus/cmd/promtool

@@ -91,7 +91,7 @@ class GatewayCluster(Cluster):
         self.own_gateway(number, annotations={"peering.peerd.io/local-hop": "true"})
         self.write("replica", manifests.hop_pod(f"{self.block}.{number}"))
 
-    def link_through(self, other: "GatewayCluster", *numbers: int) -> None:
+    def link_through(self, other: GatewayCluster, *numbers: int) -> None:
         """Write an istio-remote Gateway that sends data and control traffic through *other*'s replicas."""
         addresses = (f"{other.block}.{number}" for number in numbers)
         text = manifests.remote_gateway(other.name, addresses, PEERS_PORT)
@@ -126,7 +126,7 @@ class GatewayCluster(Cluster):
 
     # -- gateways ----------------------------------------------------------------------------------------
 
-    async def replica(self, number: int, **options: str) -> "GatewayReplica":
+    async def replica(self, number: int, **options: str) -> GatewayReplica:
         """Start a replica at the address `<block>.<number>`, and wait until it is ready."""
         replica = GatewayReplica(self, f"{self.block}.{number}", self.root / f"gateway-{number}", **options)
         self.replicas.append(replica)

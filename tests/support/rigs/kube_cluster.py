@@ -54,7 +54,7 @@ ZTUNNEL: Tree = pod("ztunnel-1", "ztunnel", "10.244.0.250", namespace=SYSTEM)
 class Replica(ForkedCluster):
     """One `peerd serve` process of a cluster."""
 
-    def __init__(self, cluster: "KubeCluster", name: str, code: Path | None = None) -> None:
+    def __init__(self, cluster: KubeCluster, name: str, code: Path | None = None) -> None:
         root = cluster.root / name
         # `python -m` searches the working directory first, so change to the old version's directory.
         old = ("env", f"--chdir={code}", f"PYTHONPATH={code}", f"POD_NAME={name}", *SERVE)
@@ -153,7 +153,7 @@ class KubeCluster:
 
     # -- objects -----------------------------------------------------------------------------------------
 
-    def gateway(self, other: "KubeCluster", *, hbone: int = 0) -> Tree:
+    def gateway(self, other: KubeCluster, *, hbone: int = 0) -> Tree:
         """Return an istio-remote Gateway to *other*. *hbone* replaces the port of that cluster's gateway."""
         hbone = hbone or other.gateway_port or 15008
         link = remote_gateway(
@@ -162,7 +162,7 @@ class KubeCluster:
         link["metadata"]["labels"]["topology.istio.io/cluster"] = other.name
         return link
 
-    def link(self, other: "KubeCluster", *, hbone: int = 0) -> Tree:
+    def link(self, other: KubeCluster, *, hbone: int = 0) -> Tree:
         return self.api.admin.create(self.gateway(other, hbone=hbone))
 
     def service(self, name: str, ip: str, pods: int, *, labels: Mapping[str, str] | None = None) -> Tree:

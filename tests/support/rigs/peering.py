@@ -206,7 +206,7 @@ class PeeringCluster:
             self.service.drain()
             await self._server.close(1.0)
 
-    def gateway(self, other: "PeeringCluster | str", **fields: object) -> RemotePeer:
+    def gateway(self, other: PeeringCluster | str, **fields: object) -> RemotePeer:
         """Return the peer described by an istio-remote Gateway that leads to *other* (cluster or address)."""
         if isinstance(other, PeeringCluster):
             host, port = split_address(other.address)
@@ -226,7 +226,7 @@ class PeeringCluster:
         )
         return msgspec.structs.replace(remote, **fields)  # type: ignore[arg-type]
 
-    def link(self, other: "PeeringCluster | str", **fields: object) -> ObjectKey:
+    def link(self, other: PeeringCluster | str, **fields: object) -> ObjectKey:
         remote = self.gateway(other, **fields)
         self.dialer.configure([(remote.key, remote)])
         return remote.key
@@ -243,7 +243,7 @@ class PeeringCluster:
     async def until_state(self, key: ObjectKey, state: PeerState) -> None:
         await self.until(lambda: self.row(key).status.state is state, state.name)
 
-    async def sync_with(self, other: "PeeringCluster | str", **fields: object) -> ObjectKey:
+    async def sync_with(self, other: PeeringCluster | str, **fields: object) -> ObjectKey:
         """Link to *other*, and wait until the link is live."""
         key = self.link(other, **fields)
         await self.until_state(key, PeerState.LIVE)

@@ -31,7 +31,7 @@ class Pod:
         self._serve = serve
         self._tasks: set[asyncio.Task] = set()
 
-    async def __aenter__(self) -> "Pod":
+    async def __aenter__(self) -> Pod:
         self._listener = socket.create_server((self.address, self._port), backlog=4096)
         # All programs of a machine share the kernel's memory for TCP.
         self._listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 65_536)
@@ -104,7 +104,7 @@ async def echoes(pipe: Pipe) -> bool:
     try:
         await pipe.write(b"ping")
         return await pipe.read() == b"ping"
-    except (HboneError, OSError):
+    except HboneError, OSError:
         return False
 
 
@@ -113,7 +113,7 @@ async def passes(gateway: tuple[str, int], material: TlsMaterial, authority: str
     try:
         async with connected(gateway, material) as http:
             return await echoes(await http.connect(authority, headers))
-    except (HboneError, OSError):
+    except HboneError, OSError:
         return False
 
 

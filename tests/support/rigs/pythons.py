@@ -16,14 +16,14 @@ _ASK = "import sys, venv, ensurepip; print('%d.%d' % sys.version_info[:2])"
 
 
 def pythons() -> dict[str, Path]:
-    """Return one interpreter for each version, 3.11 or newer. Search the PATH and pyenv."""
+    """Return one interpreter for each version, 3.15 or newer. Search the PATH and pyenv."""
     pyenv = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv")) / "versions"
-    on_path = [shutil.which(f"python3.{minor}") for minor in range(11, 30)]
+    on_path = [shutil.which(f"python3.{minor}") for minor in range(15, 30)]
     by_version: dict[str, Path] = {}
     for each in (*filter(None, on_path), *sorted(map(str, pyenv.glob("3.*/bin/python3")))):
         asked = subprocess.run([each, "-c", _ASK], capture_output=True, text=True, check=False)
         version = asked.stdout.strip()
-        if asked.returncode == 0 and int(version.partition(".")[2]) >= 11:
+        if asked.returncode == 0 and int(version.partition(".")[2]) >= 15:
             by_version.setdefault(version, Path(each))
     return by_version
 

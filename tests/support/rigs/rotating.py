@@ -69,7 +69,7 @@ class Workload:
         await self.renew()
         self._address = await self._server.start()
 
-    async def call(self, others: "Mapping[str, Workload]") -> None:
+    async def call(self, others: Mapping[str, Workload]) -> None:
         while True:
             for name, other in others.items():
                 if other is not self:
@@ -83,7 +83,7 @@ class Workload:
     async def stop(self) -> None:
         await self._server.close(0)
 
-    async def _ask_other(self, name: str, other: "Workload") -> None:
+    async def _ask_other(self, name: str, other: Workload) -> None:
         host, _, port = other._address.rpartition(":")
         channel = Http2Channel(host, int(port), tls=self, connect_timeout=30.0)
         try:
@@ -109,7 +109,7 @@ def _ask(applicant: Applicant) -> GrpcChannel:
 
 
 @contextlib.asynccontextmanager
-async def traffic(workloads: "Mapping[str, Workload]"):
+async def traffic(workloads: Mapping[str, Workload]):
     for each in workloads.values():
         await each.start()
     calls = [asyncio.create_task(each.call(workloads)) for each in workloads.values()]

@@ -30,7 +30,7 @@ def test_existing_objects_are_frozen_and_the_collector_runs_less_often():
     assert gc.get_freeze_count() > 1000
     # Multiplying the thresholds gives the number of new objects between two collections of a generation.
     now, then = (accumulate(thresholds, mul) for thresholds in (gc.get_threshold(), before))
-    assert all(map(gt, now, then))
+    assert all(map(gt, now, then, strict=True))
 
 
 async def test_young_objects_that_replace_old_ones_are_collected_once_peerd_is_ready(monkeypatch):

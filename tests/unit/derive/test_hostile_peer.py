@@ -219,7 +219,7 @@ def _imported(info, services, workloads):
     importer.heartbeat(EVIL, 1.0)
     try:
         importer.put(EVIL, PEER_INFO, [_resource(encode_peer_info(info), PEER_INFO_NAME)])
-    except (PeerRefusedError, PeerIsSelfError):
+    except PeerRefusedError, PeerIsSelfError:
         return changes
     puts = [_resource(encode_federated_service(each), each.resource_name) for each in services]
     importer.put(EVIL, FEDERATED_SERVICE, puts)

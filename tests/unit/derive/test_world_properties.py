@@ -1,5 +1,6 @@
 """After any history of changes, a World depends only on the present objects. It reports only changes."""
 
+import re
 from itertools import pairwise
 
 import msgspec
@@ -86,6 +87,11 @@ def test_the_order_of_objects_does_not_matter(objects, order, given_to):
     assert follower.seen.everything() == expected
 
 
+def as_text(record):
+    """Leave out the digest of a Service's name, which a replacement of text cannot rename."""
+    return re.sub(rb'("enforcement":\{"service":)[1-9]\d*', rb"\g<1>1", msgspec.json.encode(record))
+
+
 def renamed(text):
     return text.replace(b"nsaaa", b"nsxaa").replace(b"nsbbb", b"nsxbb")
 
@@ -102,8 +108,8 @@ def test_if_namespaces_are_renamed_the_results_are_renamed(objects):
         moved.append(ObjectChange(change.kind, there.key, there))
     before, after = from_scratch(inputs.puts()), from_scratch(moved)
     for part in PARTS:
-        expected = sorted(renamed(msgspec.json.encode(item)) for item in before.parts[part].items())
-        assert expected == sorted(msgspec.json.encode(item) for item in after.parts[part].items())
+        expected = sorted(renamed(as_text(item)) for item in before.parts[part].items())
+        assert expected == sorted(map(as_text, after.parts[part].items()))
 
 
 # These violations are caused by the user's objects, not by peerd. Example: two Services with one address.

@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 from hypothesis import given
 from hypothesis import strategies as st
-from jwt import PyJWS
+from jwt import Key, PyJWS
 
 from peerd.identity import jwt
 from peerd.identity.jwt import JwtError
@@ -98,7 +98,7 @@ def test_an_invalid_token_is_refused(token, message):
 @pytest.mark.parametrize("depth", [DOCUMENT_DEPTH.value, 10_000])
 def test_deeply_nested_json_is_refused(depth):
     nested = b'{"a": ' + b"[" * depth + b"]" * depth + b"}"
-    for token in (f"{_b64(nested)}.e30.e30", PyJWS().encode(nested, KEY, "ES256")):
+    for token in (f"{_b64(nested)}.e30.e30", PyJWS().encode(nested, Key.load(KEY, "ES256"))):
         with pytest.raises(JwtError, match="is not a JSON Web Token"):
             jwt.verify(token, KEYS)
 

@@ -3,7 +3,6 @@
 import asyncio
 import json
 import socket
-import ssl
 import tempfile
 from contextlib import aclosing, asynccontextmanager, closing
 from pathlib import Path
@@ -355,19 +354,10 @@ async def test_endless_lines_and_answers_are_cut_off(rig, monkeypatch):
     assert [limits.hits(limit) for limit in changed] == [count + 1 for count in before]
 
 
-async def test_a_ca_without_key_identifiers_is_accepted(rig, monkeypatch):
-    """EKS has such a CA, and Python 3.13 refuses it by default. The test imitates that default."""
-    default = ssl.create_default_context
-
-    def as_since_313(*arguments, **options):
-        context = default(*arguments, **options)
-        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN | ssl.VERIFY_X509_STRICT
-        return context
-
-    async with rig.server(answer) as url:
-        monkeypatch.setattr(ssl, "create_default_context", as_since_313)
-        async with rig.transport(url) as transport:
-            assert (await transport.request("GET", "/api/v1/x")).status == 200
+async def test_a_ca_without_key_identifiers_is_accepted(rig):
+    """EKS has such a CA, and Python refuses it by default."""
+    async with rig.server(answer) as url, rig.transport(url) as transport:
+        assert (await transport.request("GET", "/api/v1/x")).status == 200
 
 
 @pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="needs Linux")

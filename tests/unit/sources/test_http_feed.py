@@ -78,7 +78,7 @@ async def test_only_the_etag_of_the_last_answer_is_sent(endpoint):
 
 
 async def test_a_private_ca_needs_no_key_identifiers_but_must_be_trusted(tmp_path, monkeypatch):
-    """Python refuses such a CA by default from 3.13 on."""
+    """Python refuses such a CA by default."""
     keys.write(tmp_path)
     server = Endpoint()
     server.answers = [{"text": json.dumps([ONE])}]

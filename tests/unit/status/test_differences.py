@@ -152,7 +152,9 @@ DIFFERENT = {
 
 @pytest.mark.parametrize("case", EQUAL)
 def test_another_spelling_is_no_difference(case):
-    east, west = map(lambda name, objects: serving(name, *objects), ("east", "west"), EQUAL[case])
+    east, west = map(
+        lambda name, objects: serving(name, *objects), ("east", "west"), EQUAL[case], strict=True
+    )
     assert (hear(east, west), hear(west, east)) == (SAME, SAME)
 
 

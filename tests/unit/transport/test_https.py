@@ -16,7 +16,7 @@ async def answer(_request):
 
 
 async def test_a_ca_that_is_no_root_can_be_trusted_alone(tmp_path):
-    """kubectl accepts it, and so does Python by default from 3.13 on."""
+    """kubectl accepts it too."""
     root = Authority("root")
     east, west = Authority("east", root), Authority("west", root)
     leaf, server = east.leaf(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

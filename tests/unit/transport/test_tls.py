@@ -69,7 +69,7 @@ async def listener(east):
         def do_handshake(self):
             try:
                 super().do_handshake()
-            except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            except ssl.SSLWantReadError, ssl.SSLWantWriteError:
                 raise
             except ssl.SSLError as error:
                 listener.refused.append(handshake_failure(error, listener.material))
@@ -97,7 +97,7 @@ async def _dial(listener, shown, name=""):
 async def _line(reader):
     try:
         return await reader.readline()
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return b""
 
 

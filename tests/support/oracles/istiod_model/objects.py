@@ -1,16 +1,12 @@
 """Lookups in the objects of one cluster."""
 
-from typing import TypeVar
-
 import msgspec
 import yaml
 
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, NetworkAddress, parse_ip
 from peerd.model.kube.core import ConfigMap, Namespace, Node
 from peerd.model.kube.gateway import Gateway
-from peerd.model.kube.meta import KubeObject, LabelSelector
-
-T = TypeVar("T", bound=KubeObject)
+from peerd.model.kube.meta import LabelSelector
 
 
 class Held:

@@ -26,7 +26,7 @@ def message_type(name: str) -> Any:
                 if module.name.endswith("_pb2"):
                     import_module(f"{package}.{module.name}")
         return message_factory.GetMessageClass(descriptor_pool.Default().FindMessageTypeByName(name))
-    except (ModuleNotFoundError, KeyError):
+    except ModuleNotFoundError, KeyError:
         return None
 
 

@@ -335,7 +335,7 @@ class Ambient:
                 with self._lock:
                     self._sent.add(pod.uid)
                     self._lock.notify_all()
-        except (OSError, AssertionError):
+        except OSError, AssertionError:
             with self._lock:
                 self.failure = traceback.format_exc()
                 self._lock.notify_all()

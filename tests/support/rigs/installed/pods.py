@@ -280,7 +280,7 @@ async def answers(host: str, port: int, path: str, seconds: float) -> bool:
             writer.write(f"GET {path} HTTP/1.1\r\nHost: {host}:{port}\r\nConnection: close\r\n\r\n".encode())
             line = (await reader.readline()).split()
             return len(line) > 1 and line[1][:1] in {b"2", b"3"}
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return False
     finally:
         if writer is not None:
