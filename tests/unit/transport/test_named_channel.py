@@ -95,7 +95,8 @@ async def test_the_proxy_of_the_environment_is_used(applicant, monkeypatch):
 
 async def test_a_peerd_that_asks_a_ca_loads_no_large_library(applicant):
     program = (
-        "import sys, peerd.cli.serve; from pathlib import PosixPath; from peerd.model.identity import SpiffeId;"
+        "import sys, peerd.cli.serve; from pathlib import PosixPath;"
+        "from peerd.model.identity import SpiffeId;"
         "from peerd.identity.certificate_client import Applicant, ask_over_grpc;"
         f"ask_over_grpc({applicant!r}); print(*sys.modules)"
     )
