@@ -149,7 +149,9 @@ def _programs() -> dict[str, str]:
         program = program.parent / program.readlink()
         wanted.append(str(program.parent))
     outermost: list[str] = []
-    for path in sorted({os.path.realpath(each) for each in wanted if Path(each).exists()}):
+    # A folder on the way may be a link too, as pyenv's versions are.
+    forms = os.path.abspath, os.path.realpath
+    for path in sorted({form(each) for each in wanted if Path(each).exists() for form in forms}):
         if not any(path == each or path.startswith(f"{each}/") for each in outermost):
             outermost.append(path)
     return {path: path for path in outermost}
