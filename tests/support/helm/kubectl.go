@@ -2,6 +2,7 @@
 package main
 
 import (
+	_ "k8s.io/client-go/plugin/pkg/client/auth" // as in the released program
 	"k8s.io/component-base/cli"
 	"k8s.io/kubectl/pkg/cmd"
 	"k8s.io/kubectl/pkg/cmd/util"
