@@ -133,7 +133,8 @@ GATE_standalone := test_upgrade.py test_ports.py test_drain.py test_chosen_clust
 	test_steering.py::test_a_service_moves_from_east_to_west_in_four_steps_without_a_failed_call \
 	test_trust_domains.py::test_all_clusters_call_each_other_and_a_policy_tells_them_apart
 GATE_upgrade := test_upgrade.py::test_from_the_last_release_and_back test_applications.py
-GATE_load := test_load.py test_ports.py::test_a_release_that_adds_a_port_moves_no_calls_and_a_drain_still_holds \
+GATE_load := test_load.py test_ports.py::test_no_call_fails_as_a_peer_begins_to_serve_a_named_port \
+	test_ports.py::test_a_release_that_adds_a_port_moves_no_calls_and_a_drain_still_holds \
 	test_weights.py::test_five_per_cent_leave_two_pods test_weights.py::test_a_quick_rollout_loses_no_more_calls_than_without_weights \
 	test_mixed_names.py::test_calls_follow_the_annotation test_mixed_names.py::test_policies_answer_as_before_from_each_cluster
 GATE_policies := test_no_harm.py test_denials.py \

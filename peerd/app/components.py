@@ -23,6 +23,7 @@ from peerd.app.trust_watch import TrustWatch
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.commit import Commit
 from peerd.gateway.envoy_xds import Gateways
+from peerd.gateway.leaving_pods import LeavingPods
 from peerd.gateway.revocations import Revocations
 from peerd.inventories.guard import Guard
 from peerd.inventories.keeper import Inventories
@@ -87,7 +88,7 @@ class Components:
         )
         self.world = new_world(derivation_settings(config))
         budget = WorkBudget(lambda: self.paths.slow_links())  # noqa: PLW0108 (the paths are made later)
-        self.pipeline = Pipeline(self.world, self.store, self._committed, self._for_gateways, budget)
+        self.pipeline = self._build_pipeline(budget)
         self._hop = LocalHop(config, parts, self.pipeline.submit)
 
         own_cluster = OwnCluster(config, parts, parts.kube, self.pipeline.submit) if parts.kube else None
@@ -119,6 +120,7 @@ class Components:
             registry=self.registry,
             budget=budget,
             peer_changed=self._peer_changed,
+            has_gateway=self.gateways.any_served,
         )
         self._snapshots = self.federation.snapshots(permit, partial(self.problems.replace, "snapshot"))
         self._dead_connections = TimedDeadConnections(
@@ -196,6 +198,12 @@ class Components:
     def _table(self, path: Path) -> Table:
         self._tables.append(Table(path, self.parts.disk))
         return self._tables[-1]
+
+    def _build_pipeline(self, budget: WorkBudget) -> Pipeline:
+        leaving = LeavingPods(lambda: self.pipeline.submit(()), self.gateways.any_served)
+        return Pipeline(
+            self.world, self.store, self._committed, self._for_gateways, budget, addresses=leaving.addresses
+        )
 
     def _build_mirrors(self, permit: Permit) -> Mirrors | None:
         if self.parts.kube is None or not self.config.mode.has_istiod:

@@ -34,7 +34,7 @@ from peerd.model.federation import (
     SharedView,
     Trust,
 )
-from peerd.model.identity import SpiffeId
+from peerd.model.identity import CallerKind, SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.traffic import EncodedTotals
 from peerd.model.work_budget import WorkBudget
@@ -44,6 +44,7 @@ from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.linking import Announced, allow_list
 from peerd.peering.core.members import CAPABILITY, VIEW_CAPABILITY
 from peerd.peering.core.messages import Hello
+from peerd.peering.core.new_offers import NewOffers
 from peerd.peering.core.reconnects import ReconnectCounts
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
@@ -83,6 +84,7 @@ class Federation:
         registry: lists the streams of peers.
         budget: rate-limits the reconnects that we ask of peers.
         peer_changed: receives the key of a Gateway when the state of its peer changes.
+        has_gateway: returns whether peerd configures an east-west gateway.
 
     Raises:
         StateError: the stored imports cannot be read.
@@ -103,7 +105,9 @@ class Federation:
         registry: ConnectionRegistry,
         budget: WorkBudget | None = None,
         peer_changed: Callable[[ObjectKey], None] | None = None,
+        has_gateway: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._has_gateway = has_gateway
         self._config = config
         self._parts = parts
         self._lineage = lineage
@@ -251,7 +255,13 @@ class Federation:
             rules=self._rules,
             accepted=self._accepted,
         )
-        dialer, exports = Dialer(shared), ExportAnnouncer(service.commit, parts.clock, self._reconnect_counts)
+        # The first exports never wait: peers would take a sync without them for their end.
+        offers = NewOffers(
+            lambda: not self._unsent and self._has_gateway(),
+            partial(self._registry.awaits_ack, CallerKind.GATEWAY),
+        )
+        dialer = Dialer(shared)
+        exports = ExportAnnouncer(service.commit, parts.clock, self._reconnect_counts, offers)
         self._connections = _Connections(dialer, authorizer, service, exports)
         if self._linked is not None:
             self._linked.redial = dialer.check_ca

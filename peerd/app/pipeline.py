@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from itertools import chain, count
 
 from peerd.app.new_services import NewServices
-from peerd.derive.commit import Commit
+from peerd.derive.commit import AddressChange, Commit
 from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.derive.imports.waiting_imports import Futile
 from peerd.limits import RETURNING_NAMES
@@ -102,6 +102,7 @@ class Pipeline:
             first in the next batch, so that a new address is served without delay.
         encode_more: encodes a commit's resources for clients other than ztunnels.
         budget: rate-limits the changes of peers that end no failing calls.
+        addresses: returns the addresses that ztunnels get with a commit.
     """
 
     def __init__(
@@ -111,7 +112,10 @@ class Pipeline:
         on_commit: Callable[[Commit], Awaitable[Sequence[Change]]],
         encode_more: Callable[[Commit], Iterable[ResourceChange]] = lambda _commit: (),
         budget: WorkBudget | None = None,
+        *,
+        addresses: Callable[[Commit], Iterable[AddressChange]] = lambda commit: commit.addresses,
     ) -> None:
+        self._addresses = addresses
         self._world = world
         self._store = store
         self._on_commit = on_commit
@@ -262,7 +266,7 @@ class Pipeline:
         if self._store.unsent is not None:
             self._store.unsent.apply(commit.addresses)
             return
-        for name, address in commit.addresses:
+        for name, address in self._addresses(commit):
             yield ResourceChange(ADDRESS, name, None if address is None else encode_address(address, name))
 
 

@@ -29,6 +29,8 @@ from peerd.model.routing import ClusterShare, ProbedLink, ProbedService, Replica
 from peerd.model.subset_addresses import Refusals, RemoteGroup, SubsetRoute
 from peerd.model.trust_domains import Refusal
 
+AddressChange = tuple[str, Workload | Service | None]
+
 
 class Commit(Record, frozen=True):
     """The changes since the previous commit, as (key, record) pairs. A removed key has the record None."""
@@ -39,7 +41,7 @@ class Commit(Record, frozen=True):
     # -- for ztunnels ------------------------------------------------------------------------------------
 
     # Workloads and services, by resource name.
-    addresses: tuple[tuple[str, Workload | Service | None], ...] = ()
+    addresses: tuple[AddressChange, ...] = ()
     # Policies, by resource name.
     policies: tuple[tuple[str, Authorization | None], ...] = ()
 

@@ -223,6 +223,9 @@ class Gateways:
         """Whether `<namespace>/<name>` is one of our east-west gateways."""
         return key in self._own
 
+    def any_served(self) -> bool:
+        return self._active and bool(self._own)
+
     def _identities(self) -> frozenset[SpiffeId]:
         domain = self._trust_domain()
         return frozenset(

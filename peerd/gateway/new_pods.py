@@ -7,7 +7,7 @@ until it has heard of the readiness too, which from istiod takes at least 100 ms
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 
-from peerd.model.gateway_config import GatewayEndpoint, GatewayEndpoints
+from peerd.model.gateway_config import GatewayEndpoints
 
 _WAIT_SECONDS = 1.0
 
@@ -46,17 +46,13 @@ class NewPods:
 
 def _waits(before: GatewayEndpoints, after: GatewayEndpoints, ends: dict[bytes, float]) -> dict[bytes, float]:
     """Return until when each new Pod waits. The first of a group does not, because a subset may need it."""
-    now, known = _now(), {each.address for each in _members(before)}
+    now, known = _now(), {each.address for each in before.members()}
     waits = {
         each: ends.get(each.address, now) if each.address in known else now + _WAIT_SECONDS
-        for each in _members(after)
+        for each in after.members()
     }
     served = {each.group for each, end in waits.items() if end <= now}
     return {each.address: end for each, end in waits.items() if end > now and each.group in served}
-
-
-def _members(endpoints: GatewayEndpoints) -> Iterator[GatewayEndpoint]:
-    return (each for place in endpoints.places for each in place.endpoints)
 
 
 def _now() -> float:

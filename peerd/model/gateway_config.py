@@ -1,7 +1,7 @@
 """The configuration of an east-west gateway: listeners, endpoints and the names that callers may use."""
 
 import re
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from enum import StrEnum
 
 from msgspec.structs import replace
@@ -213,6 +213,9 @@ class GatewayEndpoints(Record, frozen=True):
     bridge: str = ""  # the name of the GatewayBridge that takes the calls instead of `places`
     of_waypoint: bool = False
     has_named_port: bool = False  # the Pods' ztunnels must look up a `targetPort` (gateway/new_pods.py)
+
+    def members(self) -> Iterator[GatewayEndpoint]:
+        return (each for place in self.places for each in place.endpoints)
 
     def without(self, addresses: Container[bytes]) -> GatewayEndpoints:
         places = (

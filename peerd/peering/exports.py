@@ -20,6 +20,7 @@ from peerd.model.resource import (
     ResourceChange,
 )
 from peerd.peering.core.messages import DIGEST_NAME, Sync, SyncState, encode_sync, parse_offer
+from peerd.peering.core.new_offers import NewOffers
 from peerd.peering.core.reconnects import ReconnectCounts, Reconnects
 from peerd.peering.core.resources import (
     PEER_INFO_NAME,
@@ -210,14 +211,20 @@ def encode_workload(workload: Workload | None) -> Resource | None:
 
 
 class ExportAnnouncer:
-    """Calls *announce* with changed services: at once, or after they are steady (core/steady.py).
+    """Calls *announce* with changed services: at once, or after a wait.
 
+    They wait for our gateways (core/new_offers.py), and then until they are steady (core/steady.py).
     It also announces each step by which peers replace their connections (core/reconnects.py).
     """
 
     def __init__(
-        self, announce: Callable[[Iterable[ExportChange]], None], clock: Clock, counts: ReconnectCounts[str]
+        self,
+        announce: Callable[[Iterable[ExportChange]], None],
+        clock: Clock,
+        counts: ReconnectCounts[str],
+        offers: NewOffers,
     ) -> None:
+        self._offers = offers
         self._announce = announce
         self._clock = clock
         self._steady = SteadyExports()
@@ -234,7 +241,7 @@ class ExportAnnouncer:
         """*reconnects* and *stopping* are those of a `Commit`. They cannot wait for the budget."""
         if not self._closed:
             now = self._clock.monotonic()
-            urgent = self._reconnects.put(self._steady.put(changes, now))
+            urgent = self._reconnects.put(self._steady.put(self._offers.put(changes, now), now))
             self._reconnects.begin(reconnects, now, is_urgent=True)
             for name, seconds in stopping:
                 self._reconnects.leave_stopping_pod(name, seconds, now)
@@ -259,13 +266,13 @@ class ExportAnnouncer:
         if changes:
             self._announce(changes)
         self._stop_timer()
-        if times := [
-            due for due in (self._steady.next_due(), self._reconnects.next_due()) if due is not None
-        ]:
+        timed = self._offers, self._steady, self._reconnects
+        if times := [due for each in timed if (due := each.next_due()) is not None]:
             wait = max(0.0, min(times) - self._clock.monotonic())
             self._timer = asyncio.get_running_loop().call_later(wait, self._send_due)
 
     def _send_due(self) -> None:
         now = self._clock.monotonic()
-        latest = dict(self._reconnects.put(self._steady.due(now)) + self._reconnects.due(now))
+        steady = self._steady.put(self._offers.due(now), now) + self._steady.due(now)
+        latest = dict(self._reconnects.put(steady) + self._reconnects.due(now))
         self._send(list(latest.items()))

@@ -98,6 +98,11 @@ class ConnectionRegistry:
         self._open[connection.id] = connection
         return connection
 
+    def awaits_ack(self, kind: CallerKind) -> bool:
+        """Return whether a client of this *kind* has not yet answered its last response of some type."""
+        theirs = (each for each in self._open.values() if each.caller.kind is kind)
+        return any(view.status == "STALE" for each in theirs for view in each.views())
+
     def count_push(self, type_url: str, size: int, seconds: float) -> None:
         counted = self._pushed.get(type_url)
         if counted is None:

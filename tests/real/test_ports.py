@@ -6,7 +6,7 @@ import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from tests.real import charts, port_release
+from tests.real import arrivals, charts, port_release
 from tests.real.calls import calling
 from tests.real.charts import CHART, LEFT_WITHIN, WEB
 from tests.real.clusters import NAMESPACE, at_once
@@ -30,6 +30,10 @@ def test_calls_leave_a_cluster_in_which_only_the_workers_are_ready(mesh):
         print(*(f"\nfailed: {caller.calls().failed()}" for caller in callers))
         late = [caller.calls(stopped + LEFT_WITHIN) for caller in callers]
     assert [(calls.answering(), len(calls.failed())) for calls in late] == [({north.context}, 0)] * 2, late
+
+
+def test_no_call_fails_as_a_peer_begins_to_serve_a_named_port(mesh):
+    arrivals.lose_no_call(mesh, TAKEOVER)
 
 
 @contextmanager

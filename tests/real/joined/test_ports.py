@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.real import charts, port_release
+from tests.real import arrivals, charts, port_release
 from tests.real.charts import CHART, LEFT_WITHIN, WEB, WORKER
 from tests.real.clusters import at_once
 from tests.real.joined.streams import NAMES, Stream, contexts, in_all_ways, listed, streaming
@@ -35,6 +35,11 @@ def test_calls_leave_a_cluster_in_which_only_the_workers_are_ready(team):
             streams.at_rest()
     answers = {title: {call.answer for call in calls} for title, calls in late.items()}
     assert answers == dict.fromkeys(plans, contexts(north)), listed(late)
+
+
+@pytest.mark.timeout(900)
+def test_no_call_fails_as_a_peer_begins_to_serve_a_named_port(team):
+    arrivals.lose_no_call(team.clusters, shop.WITH_GLOBAL_NAME)
 
 
 @contextmanager

@@ -5,8 +5,12 @@ from itertools import product
 import pytest
 
 from peerd.model.address import Locality, Workload
-from peerd.model.federation import Capacity, FederationScope
+from peerd.model.audience import Audience, KnownCluster
+from peerd.model.federation import Capacity, FederatedPort, FederationScope, NamedPod
+from peerd.model.pod_groups import PodGroup, PodGroups
+from peerd.model.protection import Protection
 from peerd.model.work_budget import WorkBudget
+from peerd.peering.core.new_offers import NewOffers
 from peerd.peering.core.reconnects import ReconnectCounts
 from peerd.peering.exports import ExportAnnouncer, PeerExports
 from tests.support.fakes.timers import Timers
@@ -21,7 +25,9 @@ class Exporter:
     def __init__(self, patch):
         self.timers = Timers(patch, 0.0)
         self.sent = []
-        self.exports = ExportAnnouncer(self._announce, self.timers, ReconnectCounts(WorkBudget()))
+        self.has_gateway = self.gateway_lags = False
+        offers = NewOffers(lambda: self.has_gateway, lambda: self.gateway_lags)
+        self.exports = ExportAnnouncer(self._announce, self.timers, ReconnectCounts(WorkBudget()), offers)
 
     def put(self, healthy, name=NAME, **fields):
         self.exports.put([(name, None if healthy is None else service("reviews", healthy, **fields))])
@@ -109,6 +115,67 @@ async def test_a_closed_exporter_and_an_unchanged_service_announce_nothing(expor
     exporter.timers.advance(60)
     assert exporter.sent == [(0, 8)]
     assert exporter.timers.armed == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "sent"),
+    [
+        ([(0, 2)], [(0.5, 2)]),
+        ([(0, 2), (0.25, 3)], [(0.5, 3)]),
+        ([(0, 0), (0.25, 2)], [(0.75, 2)]),
+        ([(0, 2), (0.25, None)], []),
+        ([(0, 1), (10, 0), (12, 1), (14, None)], [(0.5, 1), (10, 0), (12.5, 1), (14, None)]),
+        ([(0, 0), (10, 1), (10.25, 0)], [(0.5, 0)]),
+    ],
+    ids=["a label", "more Pods", "then its Pods", "withdrawn", "the only Pod is replaced", "briefly ready"],
+)
+async def test_the_gateways_get_a_head_start_for_new_calls_but_no_loss_waits(exporter, changes, sent):
+    exporter.has_gateway = True
+    for second, healthy in changes:
+        exporter.timers.advance(second - exporter.timers.now)
+        exporter.put(healthy)
+    exporter.timers.advance(200)
+    assert (exporter.sent, exporter.timers.armed) == (sent, [])
+
+
+@pytest.mark.parametrize(("lags_for", "sent_after"), [(2, 2), (600, 5)])
+async def test_a_new_name_waits_for_a_slow_gateway_but_not_for_one_that_hangs(exporter, lags_for, sent_after):
+    exporter.has_gateway = exporter.gateway_lags = True
+    exporter.put(2)
+    exporter.timers.advance(lags_for)
+    exporter.gateway_lags = False
+    exporter.timers.advance(1)
+    assert exporter.sent == [(pytest.approx(sent_after, abs=0.11), 2)]
+
+
+TWO_PORTS = {"ports": (FederatedPort(80, "http"), FederatedPort(81, "admin"))}
+EAST, NORTH = KnownCluster("east", "ca-1"), KnownCluster("north", "ca-2")
+MORE = {
+    "a port": ({}, TWO_PORTS),
+    "an alias": ({}, {"aliases": ("reviews.example.com",)}),
+    "a name opens": ({"protection": Protection(closed=("reviews.shop.mesh.internal",))}, {}),
+    "a version": ({}, {"groups": PodGroups(("version",), (PodGroup((("version", "v2"),), 1),))}),
+    "a Pod's name": ({"pods": (NamedPod("db-0"),)}, {"pods": (NamedPod("db-0", ready=True),)}),
+    "a further cluster": ({"audience": Audience((EAST,))}, {"audience": Audience((EAST, NORTH))}),
+    "all clusters": ({"audience": Audience((EAST,))}, {}),
+}
+
+
+@pytest.mark.parametrize(("less", "more"), MORE.values(), ids=MORE)
+async def test_each_further_offer_waits_and_its_end_does_not(exporter, less, more):
+    exporter.put(2, **less)
+    exporter.has_gateway = True
+    exporter.put(2, **more)
+    exporter.timers.advance(10)
+    exporter.put(2, **less)
+    assert exporter.sent == [(0, 2), (0.5, 2), (10, 2)]
+
+
+async def test_a_new_identity_never_waits_because_the_gateway_already_calls_its_pod(exporter):
+    exporter.put(2)
+    exporter.has_gateway = True
+    exporter.put(3, identities=("spiffe://td/ns/shop/sa/new",), **TWO_PORTS)
+    assert exporter.sent == [(0, 2), (0, 3)]
 
 
 async def test_revisions_only_grow_for_a_peer_that_gets_another_view():

@@ -1,0 +1,101 @@
+"""Tells peers of a new name, port or first Pod only when our gateways can serve it (decision D121).
+
+Envoy needs two round trips to take a new name, and answers 503 until then. A peer may be faster.
+
+A gateway may follow another replica of peerd, whose ACKs this one cannot see. So each offer waits for a
+moment, and after that for as long as a gateway of this replica owes an ACK.
+"""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from peerd.model.federation import FederatedService, count_healthy
+from peerd.peering.core.steady import ExportChange
+
+_SHORTEST_SECONDS = 0.5
+_LONGEST_SECONDS = 5.0  # a gateway that hangs must not keep calls from the others
+_ASK_AGAIN_SECONDS = 0.1
+
+
+@dataclass(slots=True)
+class _Waiting:
+    service: FederatedService
+    ask_at: float
+    ends_at: float
+
+    @property
+    def due_at(self) -> float:
+        return min(self.ask_at, self.ends_at)
+
+
+class NewOffers:
+    """`put` and `due` return the changes to announce now. Times are monotonic seconds.
+
+    Args:
+        applies: returns whether offers wait at all.
+        gateways_lag: returns whether a gateway has not yet acknowledged all that it was sent.
+    """
+
+    def __init__(self, applies: Callable[[], bool], gateways_lag: Callable[[], bool]) -> None:
+        self._applies, self._gateways_lag = applies, gateways_lag
+        self._announced: dict[str, FederatedService] = {}
+        self._waiting: dict[str, _Waiting] = {}
+
+    def put(self, changes: Iterable[ExportChange], now: float) -> list[ExportChange]:
+        at_once: list[ExportChange] = []
+        applies = self._applies()
+        for name, service in changes:
+            waiting = self._waiting.pop(name, None)
+            if service is None:
+                self._announced.pop(name, None)
+                at_once.append((name, None))
+            elif not (applies and _only_offers_more(self._announced.get(name), service)):
+                self._announced[name] = service
+                at_once.append((name, service))
+            elif waiting is None:
+                self._waiting[name] = _Waiting(service, now + _SHORTEST_SECONDS, now + _LONGEST_SECONDS)
+            else:
+                has_more = not _offers(service) <= _offers(waiting.service)
+                ask_at = now + _SHORTEST_SECONDS if has_more else waiting.ask_at
+                self._waiting[name] = _Waiting(service, ask_at, waiting.ends_at)
+        return at_once
+
+    def due(self, now: float) -> list[ExportChange]:
+        ripe = {name: waiting for name, waiting in self._waiting.items() if waiting.due_at <= now}
+        if ripe and self._gateways_lag():
+            for waiting in ripe.values():
+                waiting.ask_at = now + _ASK_AGAIN_SECONDS
+        due = {name: self._waiting.pop(name).service for name, to in ripe.items() if to.due_at <= now}
+        self._announced |= due
+        return list(due.items())
+
+    def next_due(self) -> float | None:
+        """Return when to call `due` next, or None if nothing waits."""
+        return min((waiting.due_at for waiting in self._waiting.values()), default=None)
+
+
+def _only_offers_more(old: FederatedService | None, new: FederatedService) -> bool:
+    """Return whether *new* brings calls that *old* did not, and no present caller needs to hear of it."""
+    if old is None:
+        return True
+    if (count_healthy(old.capacity) or count_healthy(old.sidecars)) and (
+        (old.identities, old.waypoint, old.policies) != (new.identities, new.waypoint, new.policies)
+    ):
+        return False
+    kept = () if new.audience is not None or old.audience is None else old.audience.clusters
+    return _offers(old) < _offers(new).union(kept)
+
+
+def _offers(service: FederatedService) -> set[object]:
+    """Return each thing that a caller may ask of the gateway, and each caller that may ask."""
+    offers: set[object] = {*service.open_hosts(*service.aliases), *service.bridge, *service.protection.grants}
+    offers.update(("everybody",) if service.audience is None else service.audience.clusters)
+    offers.update(("declared", port.number) for port in service.open_ports())
+    offers.update(("pod", pod.hostname) for pod in service.pods if pod.ready)
+    offers.update(group.labels for group in service.groups.groups)
+    if service.cluster_name:
+        offers.add("the name of this cluster")
+    for kind, capacity in (("ambient", service.capacity), ("sidecar", service.sidecars)):
+        if count_healthy(capacity):
+            offers.update((kind, port) for port in service.served_ports)
+    return offers
