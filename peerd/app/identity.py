@@ -81,8 +81,8 @@ class Identity:
         self.pods = PodIndex(config.ztunnels if config.external_ca else None)
         self.other_roots = OtherRoots(derivation_settings(config))
         self.domains = TrustedDomains(config.system_namespace)
-        self.placeholders = Placeholders(self.domains, trust_domain)
         self.proxy_ages = ProxyAges(self.domains, config.ztunnels, is_gateway)
+        self.placeholders = Placeholders(self.domains, trust_domain, self.proxy_ages.needs_one_uri)
         self.ca = None if config.external_ca else _authority(config, parts)
         self.proof: CaIdentity | ExternalIdentity = (
             ExternalIdentity(config, ca_address, parts.clock, parts.random, istiod_relays=istiod_relays)
@@ -193,8 +193,8 @@ class Identity:
         now = self._clock.time()
         lifetime = self.certificates.holders.lifetime(now)
         chain, own = self.proof.chain(), self.proof.roots()
-        listed = self.listed()
-        seen = chain, own, domain, others, behind, lifetime, listed
+        listed, needs_one_uri = self.listed(), self.proxy_ages.needs_one_uri()
+        seen = chain, own, domain, others, behind, lifetime, listed, needs_one_uri
         if self._last_trust is None or seen != self._seen:
             self._seen = seen
             trust = self._history.look(
@@ -206,7 +206,11 @@ class Identity:
                 behind=behind,
             )
             self._last_trust = msgspec.structs.replace(
-                trust, listed=listed, signs=self.ca is not None, standalone=not self._config.mode.has_istiod
+                trust,
+                listed=listed,
+                signs=self.ca is not None,
+                standalone=not self._config.mode.has_istiod,
+                needs_one_uri=needs_one_uri,
             )
         return self._last_trust
 

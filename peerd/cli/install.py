@@ -53,7 +53,11 @@ Examples:
 @wait_option(
     default="5m", help="How long to wait for the control plane, and then for the rest; 0: not at all."
 )
-@click.option("--force", is_flag=True, help="Give a running cluster another network or trust domain.")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Give a running cluster another network or trust domain, or cut it off from other trust domains.",
+)
 @dry_run_option
 @exit_code_option
 @click.option("--generate", is_flag=True, help="Print the commands, and run nothing.")

@@ -164,12 +164,13 @@ def _container(container: pb.Container) -> core.Container:
         core.ContainerPort(each.containerPort, _text(each.name), _text(each.protocol))
         for each in container.ports
     ]
+    image = _text(container.image)
     if not container.lifecycle.HasField("preStop"):
-        return core.Container(tuple(ports), container.restartPolicy)
+        return core.Container(tuple(ports), container.restartPolicy, image=image)
     hook = container.lifecycle.preStop
     sleep = core.SleepAction(hook.sleep.seconds) if hook.HasField("sleep") else None
     pre_stop = core.LifecycleHandler(core.ExecAction(tuple(map(_text, hook.exec.command))), sleep)
-    return core.Container(tuple(ports), container.restartPolicy, core.Lifecycle(pre_stop))
+    return core.Container(tuple(ports), container.restartPolicy, core.Lifecycle(pre_stop), image)
 
 
 @_recent

@@ -344,6 +344,7 @@ class Trust(Record, frozen=True):
     listed: tuple[ListedDomain, ...] = ()
     signs: bool = False  # peerd signs for all ztunnels of the cluster, so `listed` has an effect on them
     standalone: bool = False  # it has no istiod, so ztunnels answer for its waypoints too
+    needs_one_uri: bool = False  # some of its ztunnels refuse placeholders, so its certificates get none
 
     @property
     def own_roots(self) -> tuple[Root, ...]:

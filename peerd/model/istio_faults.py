@@ -84,6 +84,14 @@ IGNORES_EMPTY_SELECTORS = Fault(  # GHSA-6v6w-3mxm-pq9g; it is reported on each 
     (*_up_to(1, 30, 9), Releases(first=(1, 31), last=(1, 31, 5)), Releases(first=(1, 32), last=(1, 32, 1))),
     "ztunnels do not get a policy with an empty selector",
 )
+NEEDS_ONE_URI = Fault(  # ztunnel's 2304; it decides whether certificates get placeholders (D63)
+    (
+        Releases(first=(1, 30, 10), last=(1, 30)),
+        Releases(first=(1, 31, 6), last=(1, 31)),
+        Releases(first=(1, 32, 2)),
+    ),
+    "its ztunnel refuses the certificates with which calls cross trust domains",
+)
 FAULTS = (
     Fault(_up_to(1, 25), "its ztunnel cannot call other networks"),
     Fault(_up_to(1, 26), "its ztunnel breaks calls to other networks that carry large frames"),
@@ -100,6 +108,11 @@ FAULTS = (
         _ADDON,
     ),
 )
+
+
+def needs_one_uri(version: Version) -> bool:
+    """Return False for an unknown release, or calls between trust domains might end for no reason."""
+    return bool(version) and NEEDS_ONE_URI.affects(version)
 
 
 def faults_of(version: Version, mode: RunMode) -> Iterator[Fault]:

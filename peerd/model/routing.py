@@ -187,7 +187,7 @@ _TEXTS = {
     Reason.PAST_WAYPOINT: "has a waypoint without a ready Pod, so only our waypoint reaches its Pods",
     Reason.PARTLY_ROUTED: "has no ready Pod, and routes only some requests to other Pods",
     Reason.NO_WAYPOINT: "has no waypoint that could replace ours",
-    Reason.UNTRUSTED: "has a trust domain or root that is not listed on both sides",
+    Reason.UNTRUSTED: "has a trust domain or root that one side does not accept",
     Reason.RENEWING: "has a new trust domain or root, which not all proxies have yet",
     Reason.OTHER_CA: "has a trust domain or root that needs certificates from peerd's own CA",
     Reason.NO_GLOBAL_NAMES: "has global names off for this Service, and serves only its ordinary name",

@@ -1,7 +1,8 @@
 """Whether our workloads can call a peer, given the trust domains and roots of both clusters (decision D63).
 
 A ztunnel admits a caller only if a URI of the caller's certificate is in the ztunnel's own trust domain. So a
-certificate gets a placeholder in each trust domain that the operator has listed.
+certificate gets a placeholder in each trust domain that the operator has listed. Newer ztunnels refuse
+such a certificate, so their calls stay within one trust domain.
 """
 
 from peerd.model.federation import ListedDomain, Trust
@@ -11,6 +12,7 @@ from peerd.model.routing import Reason
 
 NAME_KEY, ROOTS_KEY = "trustDomain", "roots"
 
+ONE_TRUST_DOMAIN = "give all clusters one trust domain, and list no other (docs/optional/trust-domains.md)"
 
 _LINK = "run `peerd multicluster link --add-trust-domains` for both clusters"
 _APPROVE = "run `peerd multicluster link` for both clusters, which names the root to approve"
@@ -49,7 +51,8 @@ class Party(Record, frozen=True):
     def in_certificates(self) -> list[str]:
         """The trust domains in our ztunnels' certificates; empty if these have no placeholder."""
         names = {self.trust_domain, *(each.name for each in self.trust.listed)}
-        return sorted(names) if self.trust.signs and len(names) > 1 else []
+        has_placeholders = self.trust.signs and not self.trust.needs_one_uri and len(names) > 1
+        return sorted(names) if has_placeholders else []
 
     def shares_root(self, other: Party) -> bool:
         """Whether the CA of *other* is under one of our own roots. If that is unknown, assume it."""
@@ -75,6 +78,8 @@ class Party(Record, frozen=True):
 def find_refusal(caller: Party, callee: Party, *, at_waypoint: bool = False) -> Refusal | None:
     """Return why the ztunnels of *caller* cannot call the Pods, or the waypoints, of *callee*."""
     at_waypoint = at_waypoint and not callee.trust.standalone
+    if refusal := _of_placeholders(caller, callee, at_waypoint=at_waypoint):
+        return refusal
     if caller.shares_root(callee) and callee.configures(caller):
         if at_waypoint or caller.trust_domain == callee.trust_domain:
             return None  # no placeholder is needed
@@ -101,6 +106,20 @@ def find_admission(caller: Party, callee: Party) -> Admission:
         envoy_to_pod=to_pod,
         envoy_to_envoy=None if envoys_pass and not callee.trust.standalone else to_pod,
     )
+
+
+def _of_placeholders(caller: Party, callee: Party, *, at_waypoint: bool) -> Refusal | None:
+    """Return why a ztunnel at either end refuses the placeholders that the call needs or has, or None."""
+    needed = caller.trust.signs and caller.trust_domain != callee.trust_domain
+    if at_waypoint:
+        ends, has_any = [caller], needed and not callee.configures(caller)
+    else:
+        ends, has_any = [caller, callee], needed or bool(caller.in_certificates or callee.in_certificates)
+    strict = next((end.cluster for end in ends if end.trust.needs_one_uri), None)
+    if strict is None or not has_any:
+        return None
+    text = f"the ztunnels of {strict} refuse the certificates with which calls cross trust domains"
+    return Refusal(Reason.UNTRUSTED, text, ONE_TRUST_DOMAIN)
 
 
 def _of_caller(caller: Party, callee: Party) -> Refusal | None:

@@ -2,9 +2,11 @@
 
 import yaml
 
+from peerd.model.istio_faults import needs_one_uri
+from peerd.model.versions import numbers
 from tests.real.clusters import SYSTEM, at_once
 from tests.real.empty import is_standalone, releases, wipe
-from tests.real.istio import HELMS
+from tests.real.istio import HELMS, SOURCES
 from tests.real.joined.team import WESTS_ROOT
 from tests.real.operators import NEW_IMAGE, PLACES, ROLES, ROOT, SMALL_PEERD, Operator
 from tests.real.pods import cpu
@@ -17,7 +19,7 @@ _VALUES = {
 
 
 class Installation:
-    """The clusters have one root, and each has a trust domain of its own."""
+    """The clusters have one root. If their ztunnel allows it, each has a trust domain of its own."""
 
     def __init__(self, clusters, folder):
         assert NEW_IMAGE, "NEW_IMAGE must name the image of this checkout"
@@ -53,11 +55,11 @@ class Installation:
         fields = {
             "cluster": role,
             "network": f"{role}-net",
-            "trustDomain": f"{role}.example",
-            "trustedDomains": [f"{each}.example" for each in ROLES],
             "peerd": {"image": image} | ({"certificates": f"certs/{role}"} if is_new else {}),
             "values": _VALUES,
         }
+        if not needs_one_uri(numbers(SOURCES.version)):
+            fields |= {"trustDomain": f"{role}.example", "trustedDomains": [f"{to}.example" for to in ROLES]}
         (self.operator.folder / f"{role}.yaml").write_text(PLACES + yaml.safe_dump(fields))
         self.operator.run(f"PYTHONPATH='{source}' peerd install {role}.yaml --context {role}")
         cluster.settle_on(image)

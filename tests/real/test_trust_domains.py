@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from peerd.model.istio_faults import version_of_image
 from peerd.model.keys import DOMAIN_LABEL
+from peerd.model.versions import dotted
 from peerd.status.conditions import DATA_PLANE
 from tests.real import sample
 from tests.real.calls import calling
@@ -16,6 +18,7 @@ from tests.real.clusters import NAMESPACE, SYSTEM, at_once, conditions, until
 from tests.real.pods import named, pod_spec
 from tests.support.rigs.documented import commands
 
+_IMAGES = "get", "pods", "--selector=app=ztunnel", "--output=jsonpath={.items[*].spec.containers[*].image}"
 _GET = """
 import sys, urllib.request
 try:
@@ -75,6 +78,39 @@ def test_all_clusters_call_each_other_and_a_policy_tells_them_apart(mesh, domain
     log = west.kubectl("logs", f"daemonset/{ztunnel['name']}", "--since=2m", namespace=ztunnel["namespace"])
     identity = f'src.identity="spiffe://{domains[north]}/ns/{NAMESPACE}/sa/client"'
     assert any(identity in line and "policy rejection" in line for line in log.splitlines())
+
+
+def test_a_ztunnel_that_refuses_placeholders_keeps_local_calls_and_the_link_says_so(mesh, domains):
+    """West's ztunnel is upgraded without `peerd install`, and goes back."""
+    east, west, _ = mesh
+    ztunnel = west.ztunnel()
+    image, place = ztunnel["spec"]["template"]["spec"]["containers"][0]["image"], ztunnel["metadata"]
+
+    def roll(*words):
+        west.kubectl(*words, namespace=place["namespace"])
+        west.settle(west.ztunnel())
+
+    def reasons():
+        return _reason(east, west), _reason(west, east)
+
+    at_rest, daemons = reasons(), f"daemonset/{place['name']}"
+    with _client(east, "east"), _client(west, "west"):
+        until(lambda: _get(east, "west") == west.context, "east calls west", pause=2)
+        try:
+            roll("set", "image", daemons, f"*={image.replace(dotted(version_of_image(image)), '1.31.6')}")
+            until(lambda: _get(west, "west") == west.context, "west calls itself", pause=2)
+            until(lambda: not set(reasons()) & set(at_rest), "both links report the refusal")
+            for link in (east.link_to(west), west.link_to(east)):
+                assert "cross trust domains" in conditions(link)[DATA_PLANE]["message"]
+            with calling(east, sample.SHARED, [mesh.north]) as caller:
+                time.sleep(10)
+            assert not caller.lost()
+        finally:
+            roll("set", "image", daemons, f"*={image}")
+            until(lambda: "1.31.6" not in west.kubectl(*_IMAGES, namespace=place["namespace"]), "it has gone")
+            roll("rollout", "restart", daemons)
+        until(lambda: reasons() == at_rest, "both links work again")
+        until(lambda: _get(east, "west") == west.context, "east calls west again", pause=2)
 
 
 def _entries(cluster, domain):

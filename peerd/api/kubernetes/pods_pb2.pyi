@@ -156,14 +156,16 @@ class Lifecycle(_message.Message):
     def __init__(self, preStop: _Optional[_Union[LifecycleHandler, _Mapping]] = ...) -> None: ...
 
 class Container(_message.Message):
-    __slots__ = ("ports", "lifecycle", "restartPolicy")
+    __slots__ = ("image", "ports", "lifecycle", "restartPolicy")
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
     PORTS_FIELD_NUMBER: _ClassVar[int]
     LIFECYCLE_FIELD_NUMBER: _ClassVar[int]
     RESTARTPOLICY_FIELD_NUMBER: _ClassVar[int]
+    image: str
     ports: _containers.RepeatedCompositeFieldContainer[ContainerPort]
     lifecycle: Lifecycle
     restartPolicy: str
-    def __init__(self, ports: _Optional[_Iterable[_Union[ContainerPort, _Mapping]]] = ..., lifecycle: _Optional[_Union[Lifecycle, _Mapping]] = ..., restartPolicy: _Optional[str] = ...) -> None: ...
+    def __init__(self, image: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[ContainerPort, _Mapping]]] = ..., lifecycle: _Optional[_Union[Lifecycle, _Mapping]] = ..., restartPolicy: _Optional[str] = ...) -> None: ...
 
 class PodSpec(_message.Message):
     __slots__ = ("containers", "serviceAccountName", "nodeName", "hostNetwork", "hostname", "subdomain", "initContainers")

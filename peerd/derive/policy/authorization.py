@@ -32,7 +32,8 @@ from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.problems.policies import PolicyProblem
 
 _FALSE = frozenset({"0", "f", "F", "FALSE", "false", "False", ""})  # as Go's strconv.ParseBool reads it
-_NEVER = Match()  # in ztunnel, no connection satisfies a match without fields
+_NEVER = Match()  # no connection satisfies it, except in a DENY rule since ztunnel 1.31.6 and 1.32.2
+_IDLE_BEFORE = "; before Istio 1.31.6 and 1.32.2, this DENY rule never matches"
 _ONLY_DEFAULT = TrustDomains(DEFAULT_DOMAIN, accepted=(DEFAULT_DOMAIN,))
 
 
@@ -101,7 +102,7 @@ class _Converter:
                 self.problems.append(PolicyProblem.PolicyMadeStricter(self._where, field, effect))
             else:
                 is_idle = any(set(each.matches) == {_NEVER} for each in clauses)
-                effect = "this DENY rule never matches" if is_idle else "it checks only the other attributes"
+                effect = "it checks only the other attributes" + _IDLE_BEFORE * is_idle
                 self.problems.append(PolicyProblem.RulePartlyEnforced(*about, effect))
         return Rule(tuple(clauses))
 

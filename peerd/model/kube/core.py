@@ -113,6 +113,7 @@ class Container(KubeRecord, frozen=True):
     ports: tuple[ContainerPort, ...] = ()
     restart_policy: str = ""  # `Always` makes an init container a native sidecar
     lifecycle: Lifecycle = Lifecycle()
+    image: str = ""  # tells the release of a ztunnel
 
 
 class PodSpec(KubeRecord, frozen=True):

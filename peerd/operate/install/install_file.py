@@ -11,6 +11,7 @@ from peerd.explain.facts import dig
 from peerd.model import forms
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_yaml
 from peerd.model.forms import ConfigError, Form
+from peerd.model.istio_faults import needs_one_uri
 from peerd.model.mode import RunMode, refusal_of_removed
 from peerd.model.record import Record
 from peerd.model.versions import numbers
@@ -297,7 +298,8 @@ class _Reader:
         is_written = "trustDomain" in given or dig(wanted.values, "peerd", "meshConfig", "trustDomain")
         # Only peerd's own CA lets calls cross trust domains, and an automatic link adds none to the list.
         must_share = wanted.ca_address or (is_automatic and not wanted.trusted_domains)
-        domain = "" if is_written or must_share else wanted.cluster
+        own = wanted.trust_domain if needs_one_uri(numbers(wanted.version)) else wanted.cluster
+        domain = "" if is_written or must_share else own
         linked = dict.fromkeys((domain or wanted.trust_domain, *(wanted.trusted_domains or ())))
         # These settings reach only a gateway that the chart makes.
         describes_gateway = (
@@ -401,7 +403,7 @@ class _Reader:
 
     def _doubts_of_trust(self, wanted: InstallFile, given: dict[str, Any]) -> Iterator[str]:
         others = set(wanted.trusted_domains or ()) - {wanted.trust_domain}
-        if wanted.implied.trust_domain:
+        if wanted.implied.trust_domain == wanted.cluster:
             if not set(wanted.trusted_domains or ()) - {wanted.cluster}:
                 yield (
                     f"trustedDomains: is not set, and a new cluster gets the trust domain {wanted.cluster}."
@@ -410,7 +412,7 @@ class _Reader:
         elif "trustDomain" not in given and self._is_theirs:
             advice = (
                 "For a trust domain of its own, set trustDomain and trustedDomains"
-                if not wanted.mode.has_istiod
+                if not wanted.mode.has_istiod and not needs_one_uri(numbers(wanted.version))
                 else f"That changes the principals in policies ({_MIGRATION}#reach-one-trust-domain)"
             )
             yield (

@@ -18,6 +18,7 @@ from peerd.operate.install.guards import running_arguments, same_cluster
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import releases, with_defaults
 from peerd.operate.install.script import NO_CA, chart
+from peerd.operate.install.trust_domains import other_trust_domains
 from peerd.operate.plan.shell import inline
 from peerd.operate.plan.steps import Release
 from peerd.operate.plan.tools import GATEWAYS, Tools, ask, run
@@ -46,7 +47,7 @@ class Preflight:
         self._tools = tools
 
     def look(self, *, force: bool = False) -> None:
-        """With *force*, the cluster may get another network or trust domain."""
+        """With *force*, the cluster may get another network or trust domain, or lose calls to others."""
         self._run(lambda: self._inputs(force=force))
 
     def look_at(self, planned: tuple[Release, ...]) -> None:
@@ -116,6 +117,7 @@ class Preflight:
         planned = releases(wanted)
         run(same_cluster(wanted, planned, self._tools, force=force))
         yield from self._moves(planned)
+        yield from () if force else other_trust_domains(wanted, self._tools)
         if wanted.ca_address:
             yield from self._external_ca(planned)
         if wanted.keeps_key and _error_of(f"{kubectl} get secret cacerts --namespace {wanted.namespace}"):

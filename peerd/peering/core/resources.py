@@ -339,6 +339,7 @@ def _decode_trust(message: pb.Trust) -> Trust:
         ),
         message.signs,
         message.standalone,
+        message.needs_one_uri,
     )
 
 

@@ -70,6 +70,13 @@ CONFIGURED = party("west", configured=[("east", "common")], signs=False)
             UNTRUSTED,
             "list",
         ),
+        # Ztunnels that refuse a second URI:
+        (party("east", "west", needs_one_uri=True), WEST, UNTRUSTED, UNTRUSTED, "ztunnels of east refuse"),
+        (EAST, party("west", "east", needs_one_uri=True), UNTRUSTED, None, "ztunnels of west refuse"),
+        (party("east", "west", needs_one_uri=True), CONFIGURED, UNTRUSTED, None, "ztunnels of east refuse"),
+        (EAST, party("north", domain="east", needs_one_uri=True), UNTRUSTED, None, "of north refuse"),
+        (party("north", domain="east", needs_one_uri=True), EAST, UNTRUSTED, None, "of north refuse"),
+        (party("north", "west", domain="east", needs_one_uri=True), party("east"), None, None, ""),
         # Roots of their own:
         (OWN_ROOT, party("west", ListedDomain("east", "e"), root="w"), None, UNTRUSTED, ""),
         (OWN_ROOT, party("west", "east", root="w"), UNTRUSTED, UNTRUSTED, "west has not approved the root"),

@@ -195,6 +195,46 @@ def test_an_entry_is_in_effect_when_all_proxies_are_newer_or_have_renewed():
     assert state(domains, NOW + 13 * HOUR, old, gateway) == (0, False)
 
 
+def ztunnel(name, at, tag, label=""):
+    spec = {"serviceAccountName": "ztunnel", "containers": [{"image": f"docker.io/istio/ztunnel{tag}"}]}
+    return put("Pod", {"metadata": metadata(name, at, {"app.kubernetes.io/version": label}), "spec": spec})
+
+
+@pytest.mark.parametrize(
+    ("tag", "label", "refuses"),
+    [
+        *((f":{each}", "", False) for each in ("1.29.10", "1.30.9", "1.31.5", "1.32.1", "latest")),
+        *((f":{each}", "", True) for each in ("1.30.10", "1.31.6-distroless", "1.32.2", "1.33.0")),
+        (":1.31.6", "1.31.5", True),
+        (":1.31.5", "1.31.6", False),
+        ("@sha256:00", "1.31.6", True),
+    ],
+)
+def test_no_certificate_has_placeholders_while_a_ztunnel_would_refuse_them(tag, label, refuses):
+    """A real ztunnel 1.31.6 refuses even its own: `did not find expected SAN`. Approved roots still count."""
+    domains = listing(entry("west", roots=THEIRS))
+    ages = ProxyAges(domains, ["istio-system/ztunnel"], bool)
+    placeholders = Placeholders(domains, lambda: "td", ages.needs_one_uri)
+    ages.apply([ztunnel("old", NOW, ":1.30.3")])
+    assert placeholders.update(BUNDLE) == Additions((IN_WEST,), THEIRS)
+    ages.apply([ztunnel("new", NOW, tag, label)])
+    assert placeholders.update(BUNDLE) == Additions(() if refuses else (IN_WEST,), THEIRS)
+
+
+def test_after_a_rollback_the_certificates_without_placeholders_must_be_renewed():
+    domains, later = listing(entry("west")), NOW + 100 * HOUR
+    ages = ProxyAges(domains, ["istio-system/ztunnel"], bool)
+    strict, beside = ztunnel("strict", NOW, ":1.31.6"), ztunnel("beside", later - 1, ":1.31.5")
+
+    def renewed_at(now, *changes):
+        ages.apply(changes)
+        return ages.listed(domains.entries, now)[0].renewed_at
+
+    assert renewed_at(later, strict, beside) == 0
+    assert renewed_at(later + 1, gone(strict)) == later + 13 * HOUR
+    assert renewed_at(later + 2, gone(beside), ztunnel("restarted", later + 2, ":1.31.5")) == 0
+
+
 def test_other_pods_do_not_delay_an_entry():
     others = (
         proxy("lookalike", NOW - 1, namespace="shop", gateway="eastwest"),

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from itertools import pairwise
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -15,6 +16,7 @@ from peerd.operate.install.implied import Implied
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.install.script import script
+from peerd.operate.install.trust_domains import other_trust_domains
 from tests.support.wording import says
 
 EAST = {
@@ -412,6 +414,28 @@ def test_a_service_mesh_controller_gives_a_new_cluster_what_its_manifests_need(t
     given, values = given_to_helm(tmp_path, THEIRS + more)
     assert given == flags
     assert "create" not in values["peering"]["eastwest"]
+
+
+def test_with_a_ztunnel_that_needs_one_uri_new_clusters_share_a_trust_domain(tmp_path):
+    text = THEIRS.replace("1.27.8", "1.31.6")
+    assert given_to_helm(tmp_path, text)[0] == ["meshConfig.trustDomain=cluster.local", NAMESPACES]
+    assert any("peerd uses cluster.local" in each for each in read_install_file(text.encode())[1])
+
+
+@pytest.mark.parametrize(
+    ("fields", "in_cluster", "named"),
+    [
+        ({"trustedDomains": ["east.example", "west.example"]}, [], "lists west.example;"),
+        ({"trustedDomains": []}, ["north.example"], "lists north.example;"),
+        ({"trustedDomains": ["east.example"]}, ["east.example"], ""),
+        ({"trustedDomains": ["west.example"], "version": "1.31.5"}, [], ""),
+        ({"trustedDomains": ["west.example"], "mode": "addon"}, [], ""),
+    ],
+)
+def test_a_ztunnel_that_needs_one_uri_is_not_installed_beside_other_trust_domains(fields, in_cluster, named):
+    tools = SimpleNamespace(items=lambda *_: [{"data": {"trustDomain": each}} for each in in_cluster])
+    found = list(other_trust_domains(described(trustDomain="east.example", **fields), tools))
+    assert [named in each for each in found] == [True] * bool(named)
 
 
 def test_an_installed_cluster_keeps_its_trust_domain_and_its_gateway(tmp_path):

@@ -410,7 +410,7 @@ class PeerInfo(_message.Message):
     def __init__(self, cluster: _Optional[str] = ..., network: _Optional[str] = ..., trust_domain: _Optional[str] = ..., lineage: _Optional[str] = ..., segment: _Optional[str] = ..., segment_domain: _Optional[str] = ..., addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ..., gateway_service_account: _Optional[str] = ..., gateway_namespace: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ..., version: _Optional[str] = ..., draining: _Optional[int] = ..., sidecar_port: _Optional[int] = ..., trust: _Optional[_Union[Trust, _Mapping]] = ..., links: _Optional[int] = ..., internal_addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ..., unknown_ca: _Optional[str] = ...) -> None: ...
 
 class Trust(_message.Message):
-    __slots__ = ("roots", "issuer", "issuer_since", "lifetime", "behind", "listed", "signs", "standalone")
+    __slots__ = ("roots", "issuer", "issuer_since", "lifetime", "behind", "listed", "signs", "standalone", "needs_one_uri")
     ROOTS_FIELD_NUMBER: _ClassVar[int]
     ISSUER_FIELD_NUMBER: _ClassVar[int]
     ISSUER_SINCE_FIELD_NUMBER: _ClassVar[int]
@@ -419,6 +419,7 @@ class Trust(_message.Message):
     LISTED_FIELD_NUMBER: _ClassVar[int]
     SIGNS_FIELD_NUMBER: _ClassVar[int]
     STANDALONE_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_ONE_URI_FIELD_NUMBER: _ClassVar[int]
     roots: _containers.RepeatedCompositeFieldContainer[Root]
     issuer: str
     issuer_since: int
@@ -427,7 +428,8 @@ class Trust(_message.Message):
     listed: _containers.RepeatedCompositeFieldContainer[ListedDomain]
     signs: bool
     standalone: bool
-    def __init__(self, roots: _Optional[_Iterable[_Union[Root, _Mapping]]] = ..., issuer: _Optional[str] = ..., issuer_since: _Optional[int] = ..., lifetime: _Optional[int] = ..., behind: _Optional[bool] = ..., listed: _Optional[_Iterable[_Union[ListedDomain, _Mapping]]] = ..., signs: _Optional[bool] = ..., standalone: _Optional[bool] = ...) -> None: ...
+    needs_one_uri: bool
+    def __init__(self, roots: _Optional[_Iterable[_Union[Root, _Mapping]]] = ..., issuer: _Optional[str] = ..., issuer_since: _Optional[int] = ..., lifetime: _Optional[int] = ..., behind: _Optional[bool] = ..., listed: _Optional[_Iterable[_Union[ListedDomain, _Mapping]]] = ..., signs: _Optional[bool] = ..., standalone: _Optional[bool] = ..., needs_one_uri: _Optional[bool] = ...) -> None: ...
 
 class ListedDomain(_message.Message):
     __slots__ = ("name", "root", "renewed_at", "gateways_behind")
