@@ -13,7 +13,13 @@ from tests.real.pods import cpu, named, pod_spec
 
 ARRIVING = "arriving"
 _PODS = f"{ARRIVING}-1", f"{ARRIVING}-2"
-_ROUNDS = 8
+_ROUNDS = 6
+_GET = """
+import http.client, sys
+connection = http.client.HTTPConnection("127.0.0.1", 8080)
+connection.request("GET", sys.argv[1])
+connection.getresponse().read()
+"""
 _RATE = 20  # new connections a second, by each name
 
 
@@ -23,7 +29,12 @@ def _pod(cluster, name):
         cluster.context,
         resources=cpu("25m"),
         ports=[{"name": "web", "containerPort": 8080}],
-        readinessProbe={"tcpSocket": {"port": 8080}, "periodSeconds": 2, "failureThreshold": 6},
+        readinessProbe={
+            "httpGet": {"port": 8080},
+            "periodSeconds": 1,
+            "timeoutSeconds": 5,
+            "failureThreshold": 2,
+        },
     )
     return named("v1", "Pod", name, {ARRIVING: "yes"}) | {"spec": spec | {"terminationGracePeriodSeconds": 1}}
 
@@ -51,8 +62,8 @@ def _called(clusters, labels):
             yield streams
 
 
-def _select(cluster, pods, value):
-    cluster.kubectl("label", "pod", *pods, f"{ARRIVING}={value}", "--overwrite")
+def _tell(cluster, path):
+    at_once(lambda pod: cluster.kubectl("exec", pod, "--", "python3", "-c", _GET, path), _PODS)
 
 
 def _until_only(streams, cluster):
@@ -69,18 +80,18 @@ def lose_no_call(clusters, labels):
     """*labels* share the Service by both names."""
     _, west, north = clusters
     with _called(clusters, labels) as streams:
-        for turn in range(_ROUNDS):
-            west.kubectl("label", "service", ARRIVING, *(f"{key}-" for key in labels))
+        west.kubectl("label", "service", ARRIVING, *(f"{key}-" for key in labels))
+        _until_only(streams, north)
+        with streams.step("the label"):
+            west.kubectl("label", "service", ARRIVING, *map("=".join, labels.items()))
+        for turn in range(_ROUNDS):  # often enough that peerd delays its writes of a ServiceEntry
+            _tell(west, "/fail")
+            west.kubectl("wait", "pod", *_PODS, "--for=condition=Ready=false", "--timeout=1m")
             _until_only(streams, north)
-            with streams.step(f"label {turn}"):
-                west.kubectl("label", "service", ARRIVING, *map("=".join, labels.items()))
-            _select(west, _PODS, "no")
-            _until_only(streams, north)
-            with streams.step(f"first Pods {turn}"):
-                _select(west, _PODS, "yes")
+            with streams.step(f"ready again {turn}"):
+                _tell(west, "/recover")
         with streams.step("a Pod leaves"):
-            for _ in range(_ROUNDS):
-                for pod in _PODS:
-                    _select(west, [pod], "no")
-                    _select(west, [pod], "yes")
-                    time.sleep(2)
+            for pod in _PODS * _ROUNDS:
+                for value in ("no", "yes"):
+                    west.kubectl("label", "pod", pod, f"{ARRIVING}={value}", "--overwrite")
+                    time.sleep(1.5)

@@ -13,7 +13,7 @@ from peerd.addon.service_entries.pod_selectors import PodSelectors
 from peerd.derive.addresses import GLOBAL_POOL, choose_allocation
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.objects.placement import EntryPlacement
 from peerd.derive.objects.service_entries import (
@@ -65,9 +65,15 @@ class IstiodServiceEntries(GlobalServiceEntries):
         size = self._address_bytes(ctx, local)
         ports = entry.ports or self._ports(ctx, host.name, local)  # a closed name keeps its address
         if local and placement.selector and (pods := ctx.same(self.pod_selectors.table)):
-            # Peers also call the Pods that the entry leaves out. ztunnel then needs the port's number.
-            numbered = (replace(to, target=self._container_port(ctx, local, to.number)) for to in entry.ports)
-            entry = replace(entry, selector=pods.selector, ports=tuple(numbered))
+            entry = replace(entry, selector=pods.selector)
+        if local and local.source == SERVICE and local.has_named_port:
+            # Peers also call Pods that the entry leaves out, has just lost, or selects only after its next
+            # write. ztunnel then needs the port's number.
+            numbered = (
+                replace(to, target=self._container_port(ctx, local, to.number) or to.target)
+                for to in entry.ports
+            )
+            entry = replace(entry, ports=tuple(numbered))
         return replace(entry, address=_proposed_address(host.name.host, size, ports), address_bytes=size)
 
     def _service_ports(

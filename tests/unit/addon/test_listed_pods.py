@@ -52,6 +52,13 @@ def test_a_job_with_the_servers_labels_gets_no_call(mode, new):
     assert mode is Mesh or (mesh.east.generated[ENTRY].selector, entries(mesh)) == (SELECTOR, [])
 
 
+@pytest.mark.parametrize("ready", [False, True])
+def test_the_service_entry_has_the_number_of_a_named_port_before_it_selects_a_pod(ready):
+    """Otherwise a real ztunnel gives peers' calls to port 80 of such a Pod, which refuses them."""
+    mesh = mesh_with(Addon, *pods("a", 1, ready=ready))
+    assert [(port.name, port.target) for port in mesh.east.generated[ENTRY].ports] == [("http", 8080)]
+
+
 def test_the_service_entry_keeps_its_pods_until_their_entries_exist():
     mesh = mesh_with(Addon, *pods("a", 2))
     mesh.east.writes = False
