@@ -121,6 +121,7 @@ class Components:
             budget=budget,
             peer_changed=self._peer_changed,
             has_gateway=self.gateways.any_served,
+            entry_lags=None if own_cluster is None else own_cluster.entries.entry_lags,
         )
         self._snapshots = self.federation.snapshots(permit, partial(self.problems.replace, "snapshot"))
         self._dead_connections = TimedDeadConnections(

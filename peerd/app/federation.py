@@ -26,6 +26,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import (
     SUCCESSION_CAPABILITY,
     Answers,
+    FederatedService,
     HostPort,
     Member,
     PeerInfo,
@@ -85,6 +86,7 @@ class Federation:
         budget: rate-limits the reconnects that we ask of peers.
         peer_changed: receives the key of a Gateway when the state of its peer changes.
         has_gateway: returns whether peerd configures an east-west gateway.
+        entry_lags: as for `NewOffers`.
 
     Raises:
         StateError: the stored imports cannot be read.
@@ -106,8 +108,10 @@ class Federation:
         budget: WorkBudget | None = None,
         peer_changed: Callable[[ObjectKey], None] | None = None,
         has_gateway: Callable[[], bool] = lambda: False,
+        entry_lags: Callable[[FederatedService], bool] | None = None,
     ) -> None:
         self._has_gateway = has_gateway
+        self._entry_lags = entry_lags or (lambda _service: False)
         self._config = config
         self._parts = parts
         self._lineage = lineage
@@ -259,6 +263,7 @@ class Federation:
         offers = NewOffers(
             lambda: not self._unsent and self._has_gateway(),
             partial(self._registry.awaits_ack, CallerKind.GATEWAY),
+            self._entry_lags,
         )
         dialer = Dialer(shared)
         exports = ExportAnnouncer(service.commit, parts.clock, self._reconnect_counts, offers)

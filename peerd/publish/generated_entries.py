@@ -59,6 +59,7 @@ class GeneratedEntries(Allocator):
         self._writer = writer
         self._emit = emit
         self._objects = GeneratedObjects(writer, system_namespace=system_namespace, has_istiod=has_istiod)
+        self.entry_lags = self._objects.entry_lags
         self._clock = clock
         self._refused_weights = RefusedWeights()
         self._open_since: dict[str, float] = {}

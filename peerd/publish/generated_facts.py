@@ -57,6 +57,11 @@ class Facts(Record, frozen=True):
             or not set(self.topics) <= set(wanted.topics)
         )
 
+    def has_targets_of(self, wanted: GeneratedServiceEntry) -> bool:
+        """Whether a ServiceEntry has each port of the *wanted* one, with the same target port."""
+        targets = {port.get("number"): port.get("targetPort") or port.get("number") for port in self.ports}
+        return all(targets.get(port.number) == (port.target or port.number) for port in wanted.ports)
+
     def is_left_open(self, wanted: Sequence[GeneratedServiceEntry]) -> bool:
         """Whether a ServiceEntry takes calls that the *wanted* entries of its service refuse or guard."""
         successors = [entry for entry in wanted if not set(entry.hosts).isdisjoint(self.hosts)]

@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from peerd.derive.commit import Commit
-from peerd.derive.names.generated_names import synthetic_waypoint_name
+from peerd.derive.names.generated_names import service_entry_name, synthetic_waypoint_name
 from peerd.kube.objects import LiveObject, Ref
 from peerd.kube.priorities import WritePriority
 from peerd.kube.resources import GATEWAY, SERVICE_ENTRY, SERVICE_IMPORT
@@ -28,7 +28,7 @@ from peerd.kube.writer import Writer
 from peerd.limits import GENERATED_BYTES, hit
 from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import FederatedName, Takeover
+from peerd.model.federation import FederatedName, FederatedService, Takeover
 from peerd.model.generated import (
     LOCAL_WEIGHT_PREFIX,
     SECOND_PREFIX,
@@ -242,6 +242,15 @@ class GeneratedObjects:
 
     def is_wanted(self, key: str) -> bool:
         return key in self._wanted
+
+    def entry_lags(self, service: FederatedService) -> bool:
+        """Return whether istiod's ztunnels cannot know the global name of our *service* yet, or its ports."""
+        main = service_entry_name(service.namespace, service.name, "")
+        for key in self._service_entries.get(service.resource_name, ()) if self._has_istiod else ():
+            entry, live = self._wanted[key], self._live.get(key)
+            if isinstance(entry, GeneratedServiceEntry) and entry.name == main:
+                return live is None or not live.has_targets_of(entry)
+        return False
 
     @property
     def unwritten(self) -> Mapping[str, Collection[str]]:

@@ -25,8 +25,8 @@ class Exporter:
     def __init__(self, patch):
         self.timers = Timers(patch, 0.0)
         self.sent = []
-        self.has_gateway = self.gateway_lags = False
-        offers = NewOffers(lambda: self.has_gateway, lambda: self.gateway_lags)
+        self.has_gateway = self.gateway_lags = self.entry_lags = False
+        offers = NewOffers(lambda: self.has_gateway, lambda: self.gateway_lags, lambda _: self.entry_lags)
         self.exports = ExportAnnouncer(self._announce, self.timers, ReconnectCounts(WorkBudget()), offers)
 
     def put(self, healthy, name=NAME, **fields):
@@ -138,14 +138,27 @@ async def test_the_gateways_get_a_head_start_for_new_calls_but_no_loss_waits(exp
     assert (exporter.sent, exporter.timers.armed) == (sent, [])
 
 
-@pytest.mark.parametrize(("lags_for", "sent_after"), [(2, 2), (600, 5)])
-async def test_a_new_name_waits_for_a_slow_gateway_but_not_for_one_that_hangs(exporter, lags_for, sent_after):
-    exporter.has_gateway = exporter.gateway_lags = True
+@pytest.mark.parametrize(
+    ("before", "slow", "lags_for", "sent_after"),
+    [
+        (None, "gateway_lags", 2, 2),
+        (None, "entry_lags", 10, 10),
+        (None, "gateway_lags", 600, 15),
+        (None, "entry_lags", 600, 15),
+        (0, "gateway_lags", 600, 5),
+        (0, "entry_lags", 600, 0.5),
+    ],
+)
+async def test_an_offer_waits_for_what_is_slow_but_not_for_ever(exporter, before, slow, lags_for, sent_after):
+    """A cluster that has Pods again may be the only one, so it waits less than a new name."""
+    exporter.put(before)
+    exporter.has_gateway = True
+    setattr(exporter, slow, True)
     exporter.put(2)
     exporter.timers.advance(lags_for)
-    exporter.gateway_lags = False
+    setattr(exporter, slow, False)
     exporter.timers.advance(1)
-    assert exporter.sent == [(pytest.approx(sent_after, abs=0.11), 2)]
+    assert exporter.sent[-1] == (pytest.approx(sent_after, abs=0.11), 2)
 
 
 TWO_PORTS = {"ports": (FederatedPort(80, "http"), FederatedPort(81, "admin"))}
@@ -169,6 +182,14 @@ async def test_each_further_offer_waits_and_its_end_does_not(exporter, less, mor
     exporter.timers.advance(10)
     exporter.put(2, **less)
     assert exporter.sent == [(0, 2), (0.5, 2), (10, 2)]
+
+
+async def test_the_loss_of_pods_does_not_wait_for_a_new_port(exporter):
+    exporter.put(8)
+    exporter.has_gateway = True
+    exporter.put(8, **TWO_PORTS)
+    exporter.put(2, **TWO_PORTS)
+    assert exporter.sent == [(0, 8), (0, 2)]
 
 
 async def test_a_new_identity_never_waits_because_the_gateway_already_calls_its_pod(exporter):

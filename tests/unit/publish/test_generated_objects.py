@@ -18,6 +18,7 @@ from tests.support.builders.generated_objects import (
     puts,
 )
 from tests.support.fakes.fake_objects import FakeObjects
+from tests.support.rigs.peering import service
 
 
 async def started(*generated, unheard=NOBODY, api=None):
@@ -40,6 +41,16 @@ async def test_nothing_is_written_before_the_first_derivation_is_complete():
     rig.kept.start(NOBODY)
     await rig.settle()
     assert rig.names() == ["autogen.shop.reviews"]
+
+
+async def test_an_entry_lags_until_it_is_written_with_its_target_ports():
+    exported, rig = service("reviews"), await started()
+    assert not rig.kept.entry_lags(exported)  # it has no global name
+    for target in (0, 8080):
+        rig.kept.update(puts(entry(ports=(GeneratedPort(80, "http", "HTTP", target),))))
+        assert rig.kept.entry_lags(exported)
+        await rig.settle()
+        assert not rig.kept.entry_lags(exported)
 
 
 async def test_only_what_changed_is_written():
