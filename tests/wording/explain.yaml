@@ -1,7 +1,7 @@
 address-of-gateway: that of {0}'s gateway
 closed-by-policy: go to this cluster; {0} is closed to all known callers by a NetworkPolicy
 domain-not-listed: '{0} does not list {1}'
-domain-one-sided: not listed on both sides
+domain-one-sided: one side does not accept
 domain-unknown: only in some trust domains
 exporter-refused: which exports it, is refused ({0})
 fails-at: at the {0} in {1}

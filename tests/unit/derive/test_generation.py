@@ -301,7 +301,7 @@ def test_named_target_ports_are_found_by_name():
 def test_a_second_port_with_the_same_named_target_gets_the_number_from_the_pods():
     ports = [{"port": number, "targetPort": "web"} for number in (80, 443)]
     east = east_with(with_ports(*ports), pod("r", "reviews", "10.1.0.9", ports={"web": 8080}))
-    assert [(port.number, port.target) for port in reviews(east).ports] == [(80, 0), (443, 8080)]
+    assert [(port.number, port.target) for port in reviews(east).ports] == [(80, 8080), (443, 8080)]
 
 
 def test_an_entry_has_the_waypoint_of_the_local_service():

@@ -26,6 +26,7 @@ case "$told" in
   "kubectl get deployments --"*) echo "$ARGUMENTS" ;;
   "kubectl get namespace "*) echo "$NETWORK" ;;
   "kubectl get configmap istio "*) echo "$MESH" ;;
+  "kubectl get configmaps --selector"*) echo '{"items": ['"$DOMAINS"']}' ;;
   "kubectl get services "*) echo '{"items": ['"$SERVICES"']}' ;;
   "kubectl get deployments,"*) echo '{"items": ['"$ITEMS"']}' ;;
 esac
@@ -78,6 +79,7 @@ def install(tmp_path, monkeypatch):
         ),
         ({"FAIL": "kubectl get configmap*", "ca": "caAddress: ca:443"}, "install the CA first"),
         ({"FAIL": "kubectl [gc][er][te]* [c-][r-][d]*"}, "gatewayApi.url https://github.com/"),
+        ({"DOMAINS": '{"data": {"trustDomain": "west.example"}}'}, "this cluster lists west.example;"),
         ({"RELEASES": '[{"name": "ztunnel", "namespace": "x"}]'}, "write `ztunnelNamespace: x`"),
     ],
 )
