@@ -39,6 +39,7 @@ def domains(mesh):
 
 def _client(cluster, role):
     """A Pod of the account `client`, which calls and also answers as the Service `in-<role>`."""
+    cluster.kubectl("delete", "pod", "client", "--ignore-not-found", "--now")  # that of an earlier scenario
     app, ports = {"app": "client"}, [{"name": "http", "port": 80, "targetPort": 8080}]
     return cluster.applied(
         named("v1", "ServiceAccount", "client"),
@@ -95,6 +96,7 @@ def test_a_ztunnel_that_refuses_placeholders_keeps_local_calls_and_the_link_says
 
     at_rest, daemons = reasons(), f"daemonset/{place['name']}"
     with _client(east, "east"), _client(west, "west"):
+        at_once(lambda to: to.kubectl("wait", "pod", "client", "--for=condition=Ready"), [east, west])
         until(lambda: _get(east, "west") == west.context, "east calls west", pause=2)
         try:
             roll("set", "image", daemons, f"*={image.replace(dotted(version_of_image(image)), '1.31.6')}")
