@@ -52,7 +52,7 @@ async def test_no_export_waits_at_a_start_because_peers_would_take_it_for_withdr
     east, west, _ = linked
     await west.stop()
     await west.deploy("reviews", 10)
-    for wait in ("_SHORTEST_SECONDS", "_LONGEST_SECONDS"):
+    for wait in ("_SHORTEST_SECONDS", "_LONGEST_SECONDS", "_LONGEST_FOR_NAMES"):
         monkeypatch.setattr(new_offers, wait, 3600)
     await west.start()
     await until(lambda: is_known(east, HOST) and is_known(east, RATINGS))
