@@ -86,7 +86,7 @@ class Federation:
         budget: rate-limits the reconnects that we ask of peers.
         peer_changed: receives the key of a Gateway when the state of its peer changes.
         has_gateway: returns whether peerd configures an east-west gateway.
-        entry_lags: as for `NewOffers`.
+        entry_lags: returns whether the ServiceEntry of a service's global name is still to be written.
 
     Raises:
         StateError: the stored imports cannot be read.
@@ -259,7 +259,7 @@ class Federation:
             rules=self._rules,
             accepted=self._accepted,
         )
-        # The first exports never wait: peers would take a sync without them for their end.
+        # Nothing waits at a start. Peers would delete each service that is missing in the first sync.
         offers = NewOffers(
             lambda: not self._unsent and self._has_gateway(),
             partial(self._registry.awaits_ack, CallerKind.GATEWAY),

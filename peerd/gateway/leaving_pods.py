@@ -1,8 +1,8 @@
 """Tells the ztunnels that a Pod has left a Service a moment after the gateways (decision D122).
 
-A Service has no target port if that is a name, or while its clusters differ in their ports. A Pod's ztunnel
-then looks the port up among the ready endpoints, and would refuse the connections that a gateway has just
-sent on. In mode addon, istiod's debounce gives the same head start.
+ztunnel gets a Service without a target port if `targetPort` is a name, or while the clusters have different
+ports. It then finds the number only among the ready endpoints. So without this wait, it would refuse the
+connections that a gateway has just forwarded to the Pod. In mode addon, istiod's debounce is as long.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ class LeavingPods:
             else:
                 yield uid, record
         for uid, (until, record) in list(self._held.items()):
-            if commit.policies or until <= loop.time():  # its old record may name a policy that has gone
+            if commit.policies or until <= loop.time():  # the old record may name a deleted policy
                 del self._held[uid]
                 yield uid, record
         if self._timer is not None:

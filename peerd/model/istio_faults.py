@@ -111,7 +111,7 @@ FAULTS = (
 
 
 def needs_one_uri(version: Version) -> bool:
-    """Return False for an unknown release, or calls between trust domains might end for no reason."""
+    """Return whether this release of ztunnel refuses placeholders. An unknown release keeps getting them."""
     return bool(version) and NEEDS_ONE_URI.affects(version)
 
 

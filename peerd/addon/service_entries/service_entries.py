@@ -67,8 +67,8 @@ class IstiodServiceEntries(GlobalServiceEntries):
         if local and placement.selector and (pods := ctx.same(self.pod_selectors.table)):
             entry = replace(entry, selector=pods.selector)
         if local and local.source == SERVICE and local.has_named_port:
-            # Peers also call Pods that the entry leaves out, has just lost, or selects only after its next
-            # write. ztunnel then needs the port's number.
+            # A peer can call a Pod that this entry does not select, for example a Pod that has just turned
+            # ready. The Pod's ztunnel then takes the target port from the entry.
             numbered = (
                 replace(to, target=self._container_port(ctx, local, to.number) or to.target)
                 for to in entry.ports
