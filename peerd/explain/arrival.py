@@ -6,7 +6,7 @@ from fractions import Fraction
 
 import msgspec
 
-from peerd.derive.policy.admission import Admission, Connection, admission, applies
+from peerd.derive.policy.admission import Admission, Connection, admission, applies, verdict
 from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
 from peerd.explain import network
 from peerd.explain.caller import Caller
@@ -136,8 +136,14 @@ def _policy(view: View, caller: Caller, workload: Workload, port: int, called: i
     if not caller.workload.name:
         return note(Level.OK, "policies are judged for a named caller only")
     connection = Connection(caller.identity, caller.address, next(iter(workload.addresses), None), port)
+    return _by_ztunnel(view, workload, connection, called)
+
+
+def _by_ztunnel(view: View, workload: Workload, connection: Connection, called: int) -> Diagnostic:
     answer = admission(workload, view.records.policies, connection)
     who, names, unread = _who(connection), _names(answer), _unread(view, workload)
+    if answer.admitted is not False and (denial := _denial_by_newer_ztunnels(view, workload, connection)):
+        return denial
     if answer.admitted is None:
         return _undecided(view, workload, answer, connection)
     doubt = _doubt_about_istiod(view, workload, answer, who)
@@ -145,6 +151,21 @@ def _policy(view: View, caller: Caller, workload: Workload, port: int, called: i
         text = f"{names} allows {who}" if answer.policies else f"no policy restricts {who}"
         return note(Level.UNKNOWN, unread, fix=ASK_OPERATOR) if unread else doubt or note(Level.OK, text)
     return doubt or _refusal(view, workload, answer, connection, called)
+
+
+def _denial_by_newer_ztunnels(view: View, workload: Workload, connection: Connection) -> Diagnostic | None:
+    """In place of HTTP attributes, istiod leaves an empty match. In a DENY, newer ztunnels take it as met."""
+    denials = (
+        msgspec.structs.replace(each, rules=tuple(rule.with_empty_matches_met() for rule in each.rules))
+        for each in view.records.policies
+        if each.action is Action.DENY and applies(each, workload)
+    )
+    answer = verdict(denials, connection)
+    if answer.admitted is not False:
+        return None
+    caller = f"{_who(connection)}, if ztunnel is 1.31.6, 1.32.2 or later"
+    fix = _fix(view, answer, "change or delete that policy")
+    return failure(CallProblem.PolicyDenies.of(_names(answer), caller, fix), is_sure=False)
 
 
 def _doubt_about_istiod(view: View, workload: Workload, answer: Admission, who: str) -> Diagnostic | None:

@@ -54,7 +54,7 @@ class Match(Record, frozen=True):
     """Conditions on a connection.
 
     Every field that is set must match. If a field has several values, one matching value is enough. A Match
-    without any field never matches.
+    without any field never matches, except in a DENY rule since ztunnel 1.31.6 and 1.32.2.
     """
 
     namespaces: tuple[StringMatch, ...] = ()
@@ -81,6 +81,9 @@ class Rule(Record, frozen=True):
     """A rule applies if all of its clauses apply."""
 
     clauses: tuple[Clause, ...] = ()
+
+    def with_empty_matches_met(self) -> Rule:
+        return Rule(tuple(clause for clause in self.clauses if Match() not in clause.matches))
 
 
 class Authorization(Record, frozen=True):

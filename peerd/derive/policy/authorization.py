@@ -66,7 +66,7 @@ def convert_policy(
     rules = tuple(rule for rule in converted if rule is not None)
     if policy.spec.doubtful and action is Action.DENY:
         # An empty match may have had a field that could not be read.
-        rules = tuple(Rule(tuple(c for c in rule.clauses if _NEVER not in c.matches)) for rule in rules)
+        rules = tuple(rule.with_empty_matches_met() for rule in rules)
     scope = scope_of(policy, root_namespace)
     record = Authorization(meta.name, meta.namespace, scope, action, rules, is_dry_run(policy))
     return record, tuple(converter.problems)

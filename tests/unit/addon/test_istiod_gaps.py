@@ -44,3 +44,17 @@ def test_a_condition_that_only_peerd_is_known_to_enforce_is_reported(rule):
     allow = policy(action="ALLOW", **rule)
     assert judged(RunMode.ADDON, allow) == (["IstiodMayDropCondition"], "unknown")
     assert judged(RunMode.STANDALONE, allow) == ([], "works")
+
+
+@pytest.mark.parametrize(
+    ("rule", "expected"),
+    [
+        ({"paths": ["/admin"]}, "suspect"),
+        ({"source": {"namespaces": ["shop"]}, "paths": ["/admin"]}, "suspect"),
+        ({"source": {"namespaces": ["other"]}, "paths": ["/admin"]}, "works"),
+        ({"ports": ["1"], "paths": ["/admin"]}, "works"),
+    ],
+)
+def test_explain_knows_that_newer_ztunnels_enforce_a_denial_of_http_attributes(rule, expected):
+    """Since 1.31.6, ztunnel refuses each connection that meets the rest of the rule."""
+    assert judged(RunMode.ADDON, policy(**rule)) == (["RulePartlyEnforced"], expected)
