@@ -4,6 +4,7 @@
 """
 
 import re
+import subprocess
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -11,6 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from peerd.model.istio_faults import istio_release, needs_one_uri
 from tests.e2e.installing import ADDRESSES, clusters, is_well
 from tests.e2e.istiods import BEHIND_WAYPOINT, GLOBAL, ISTIO, ISTIOCTL, ZTUNNEL, apply, definitions
 from tests.e2e.trust_domains import SYSTEM, at_once, common_root, expect, install, link, two_sides
@@ -29,9 +31,16 @@ pytestmark = [
 
 OWN_DOMAINS = {"east": "east.example", "west": "west.example"}
 
+_BUILD = "" if Path() == ZTUNNEL else subprocess.check_output([ZTUNNEL, "version"], text=True)
+_NEEDS_PLACEHOLDERS = pytest.mark.skipif(
+    needs_one_uri(istio_release(_BUILD.partition('"')[2])), reason="this ztunnel refuses placeholders"
+)
+
 
 @pytest.mark.parametrize(
-    "domains", [OWN_DOMAINS, dict.fromkeys(ADDRESSES, "cluster.local")], ids=["two", "one"]
+    "domains",
+    [pytest.param(OWN_DOMAINS, marks=_NEEDS_PLACEHOLDERS), dict.fromkeys(ADDRESSES, "cluster.local")],
+    ids=["two", "one"],
 )
 async def test_clusters_without_a_common_root_call_each_other_once_both_approve(
     two_api_servers, clusters, domains
@@ -60,6 +69,7 @@ async def test_clusters_without_a_common_root_call_each_other_once_both_approve(
         await at_once(call)
 
 
+@_NEEDS_PLACEHOLDERS
 async def test_trust_domains_that_are_listed_at_installation_work_on_one_network(two_api_servers, clusters):
     """The probes of Pods must accept certificates with placeholders. Once unlisted, a domain is refused."""
 
@@ -144,6 +154,7 @@ def policy(name, rules, **target):
 @pytest.mark.skipif(
     Path() == ISTIO, reason="make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout"
 )
+@_NEEDS_PLACEHOLDERS
 async def test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar(two_api_servers, clusters):
     """West has an istiod, so it cannot call east. East's certificates have a placeholder for west.
 
