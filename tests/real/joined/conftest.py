@@ -27,6 +27,8 @@ def with_istio(tmp_path_factory):
 def team(with_istio):
     if with_istio.images() != {NEW_IMAGE}:
         with_istio.join()
+    if with_istio.was_upgraded():
+        with_istio.configure()  # the scenarios expect the settings of a new installation
     return with_istio
 
 

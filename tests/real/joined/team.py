@@ -146,6 +146,11 @@ class Team:
         trees = at_once(lambda cluster: cluster.get("deployment", "peerd", SYSTEM), self.clusters)
         return {tree and tree["spec"]["template"]["spec"]["containers"][0]["image"] for tree in trees}
 
+    def was_upgraded(self):
+        """Return whether a cluster keeps `global-names: on` from the last release."""
+        kept = at_once(lambda cluster: cluster.get("configmap", "peerd-defaults", SYSTEM), self.clusters)
+        return any(tree and tree["data"]["global-names"] == "on" for tree in kept)
+
     def configure(self, global_names="asked", replicas=2, probes="on", *, default_cpu=False):
         request = _DEFAULT_CPU if default_cpu else SMALL_PEERD["requests"]["cpu"]
 
