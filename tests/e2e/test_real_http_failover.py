@@ -238,6 +238,7 @@ def test_one_bad_pod_ejects_its_cluster_and_the_next_in_line_takes_over(mesh):
     mesh.shells["east"].run("kubectl delete destinationrule unpooled --namespace shop")
     mesh.apply_rule(rule_for("pool"))
     mesh.wait_for_hosts("pool", 2)
+    time.sleep(MERGE_WINDOW_SECONDS)  # as in make_fail
     for proxy in mesh.proxies:
         # Each of Envoy's threads has its own pool. So the Pod is made to fail on the caller's connection.
         answers = proxy.get("pool", [*[""] * 20, "status/503", *[""] * (REQUESTS - 1)])
