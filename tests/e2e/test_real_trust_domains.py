@@ -4,7 +4,6 @@
 """
 
 import re
-import subprocess
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -12,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from peerd.model.istio_faults import istio_release, needs_one_uri
+from peerd.model.istio_faults import needs_one_uri
 from tests.e2e.installing import ADDRESSES, clusters, is_well
 from tests.e2e.istiods import BEHIND_WAYPOINT, GLOBAL, ISTIO, ISTIOCTL, ZTUNNEL, apply, definitions
 from tests.e2e.trust_domains import SYSTEM, at_once, common_root, expect, install, link, two_sides
@@ -21,6 +20,7 @@ from tests.support.rigs.documented import commands
 from tests.support.rigs.installed import outside
 from tests.support.rigs.installed.istiod import Istio
 from tests.support.waiting import eventually, eventually_equal
+from tests.support.ztunnel_version import release_of
 
 __all__ = ["clusters"]
 
@@ -31,9 +31,8 @@ pytestmark = [
 
 OWN_DOMAINS = {"east": "east.example", "west": "west.example"}
 
-_BUILD = "" if Path() == ZTUNNEL else subprocess.check_output([ZTUNNEL, "version"], text=True)
 _NEEDS_PLACEHOLDERS = pytest.mark.skipif(
-    needs_one_uri(istio_release(_BUILD.partition('"')[2])), reason="this ztunnel refuses placeholders"
+    Path() != ZTUNNEL and needs_one_uri(release_of(ZTUNNEL)), reason="this ztunnel refuses placeholders"
 )
 
 

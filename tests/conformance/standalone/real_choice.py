@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from peerd.identity import pem, x509_builder
 from peerd.model.address import Mode, Scope, Service, TunnelProtocol, Workload, parse_ip
 from peerd.model.resource import ADDRESS, ResourceChange
-from peerd.model.versions import numbers
 from peerd.transport.http2 import Http2Server
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tls import FixedTls, TlsMaterial
@@ -31,6 +30,7 @@ from tests.support.builders.mesh_certs import Authority
 from tests.support.oracles.ztunnel_choice import Ztunnel
 from tests.support.rigs.ads import running_ads
 from tests.support.waiting import until
+from tests.support.ztunnel_version import release_of
 
 CALLS, _SOCKS, _SERVER = 60, ("127.0.0.1", 15080), "istiod.istio-system.svc"
 
@@ -148,5 +148,5 @@ async def compare(program, seed, *, is_old):
 
 
 if __name__ == "__main__":
-    version = numbers(subprocess.check_output([sys.argv[1], "version"], text=True).partition('"')[2])
-    print(json.dumps(asyncio.run(compare(sys.argv[1], int(sys.argv[2]), is_old=version < (1, 31)))))
+    version = release_of(sys.argv[1])
+    print(json.dumps(asyncio.run(compare(sys.argv[1], int(sys.argv[2]), is_old=() < version < (1, 31)))))
