@@ -11,7 +11,6 @@ local window, seen = nil, {}
 function envoy_on_route(handle)
   local round_robin = handle:headers():get(NAME_HEADER)
   local least_request = FOR_ENVOYS .. round_robin
-  if handle:headers():get(GROUP_HEADER) then return least_request end -- only this copy knows the groups
   local cluster = handle:getCluster(least_request)
   if not cluster then return round_robin end
 

@@ -112,7 +112,6 @@ _HTTP2 = pb.UpstreamHttpOptions(
 
 _FEWEST_TUNNELS = pb.Cluster(
     lb_policy=pb.Cluster.LEAST_REQUEST,
-    lb_subset_config=BY_GROUP,
     least_request_lb_config=pb.Cluster.LeastRequestLbConfig(
         choice_count=UInt32Value(value=256),  # so many random choices nearly always include each Pod
         # Endpoints with different weights, as in a canary of waypoints, keep exactly these.
@@ -120,7 +119,7 @@ _FEWEST_TUNNELS = pb.Cluster(
     ),
 )
 
-_FOR_ENVOYS = _FEWEST_TUNNELS.SerializeToString(deterministic=True)
+_BALANCERS = b"".join(each.SerializeToString(deterministic=True) for each in (_FEWEST_TUNNELS, BY_GROUP))
 _CLUSTER_TYPE = any_header(CLUSTER)
 _ENDPOINT_TYPE = any_header(ENDPOINT)
 
@@ -149,6 +148,8 @@ def encode_cluster(cluster: GatewayCluster, *, for_envoys: bool = False) -> Reso
         alt_stat_name=statistics_name(cluster.authority.removeprefix(CHOSEN_CLUSTERS)),
         eds_cluster_config=pb.Cluster.EdsClusterConfig(service_name=cluster.endpoints),
     )
+    if _carries_hbone(cluster.authority):
+        own.lb_subset_config.CopyFrom(BY_GROUP)
     if for_envoys:
         own.name = FOR_ENVOYS + own.name
         own.MergeFrom(_FEWEST_TUNNELS)
@@ -197,7 +198,7 @@ def _unseen(endpoints: GatewayEndpoints) -> bytes:
     fields that determine the order of the endpoints. That order depends on the gateway's place, so it is
     computed only when the endpoints are sent.
     """
-    parts = [_FOR_ENVOYS, _TO_HBONE]  # an upgrade may add or change these clusters
+    parts = [_BALANCERS, _TO_HBONE]  # an upgrade may add or change these clusters
     parts += [b"waypoint"] if endpoints.of_waypoint else []  # without one, the clusters get their copies
     parts += [f"{scope:d}".encode() for scope in endpoints.prefers]
     parts += [host.encode() for host in endpoints.hosts]

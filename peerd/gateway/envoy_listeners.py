@@ -25,7 +25,7 @@ from peerd.gateway.envoy_packing import (
     resource,
     seconds,
 )
-from peerd.gateway.envoy_routes import METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
+from peerd.gateway.envoy_routes import METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER, retry_filters
 from peerd.gateway.envoy_sockets import SocketOption
 from peerd.gateway.open_tunnels import watch_sidecars, watch_tunnels
 from peerd.model.gateway_config import (
@@ -120,6 +120,8 @@ def encode_listener(listener: GatewayListener) -> Resource:
     else:
         manager = hbone_manager(TUNNEL_LOG)
         manager.http_filters.insert(0, read_group())
+        for each in retry_filters():
+            manager.http_filters.insert(-1, each)
         chains = [hbone_chain(manager, ROUTE_NAME)]
         chains += [_sidecar_chain(BRIDGED_CLUSTERS, listener.max_age)] if listener.bridges else []
     return encode_chains(listener, chains)

@@ -12,8 +12,8 @@ from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import unknown_cas
-from peerd.gateway.envoy_groups import GROUP_HEADER, chosen_group
-from peerd.gateway.envoy_packing import packed, resource
+from peerd.gateway.envoy_groups import chosen_group
+from peerd.gateway.envoy_packing import http_filter, overwrite, packed, resource
 from peerd.limits import GATEWAY_ISSUERS, UNKNOWN_CA_S
 from peerd.model.audience import Audience
 from peerd.model.gateway_config import CHOSEN_CLUSTERS, FOR_ENVOYS, PAST_WAYPOINT, TRUST_FILE
@@ -43,7 +43,9 @@ METADATA = "peerd"
 """The script puts its result into dynamic metadata of this name. Unlike a header, no caller can set that."""
 
 CLUSTER_HEADER = "x-peerd-cluster"
+_CHOSEN_HEADER, _NOTE_CHOICE, _LEAVE_COPY = "x-peerd-chosen", "note-choice", "leave-copy"
 OTHER_NAMES = "other names"
+_RETRIES = 3
 _RETRY = "extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate"
 _RETRY_PRIORITY = "extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig"
 # If all Pods in one place are dead, the next retry goes to another place.
@@ -75,12 +77,13 @@ def encode_route(
         audiences: who may call a name, by `<host>:<port>`.
     """
     first, last = refusals(revoked)
-    first.append(_if_script_says("past_waypoint", _forward_envoys(CLUSTER_HEADER)))  # watch_tunnel.lua
-    first[-1].name = FROM_WAYPOINT
+    for route in _forward_envoys(CLUSTER_HEADER):
+        route.name = FROM_WAYPOINT
+        first.append(_if_script_says("past_waypoint", route))  # watch_tunnel.lua
     first.append(_if_script_says("waypoint_refused", refusal(WAYPOINT_REFUSED, 503, connect())))
     first.append(_if_script_says("egress_denied", refusal(EGRESS_DENIED, 403, connect())))
     if importers is None:
-        others = [_forward_envoys(":authority"), _forward(":authority")]
+        others = [*_forward_envoys(":authority"), _forward(":authority")]
     else:
         others = _checked(":authority", {OTHER_NAMES: ",".join(importers.issuers)})
     hosts = [pb.VirtualHost(name=ROUTE_NAME, domains=["*"], routes=[*first, *others, *last])]
@@ -125,7 +128,8 @@ def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     refused = refusal(NOT_CHOSEN, 503, connect(_VALID_AUTHORITY))
     refused.metadata.filter_metadata[LUA_FILTER].update(lists)
     add_script(refused, admitting_script(unknown_cas.METHOD))
-    forwards = _forward_envoys(cluster_header), _forward(cluster_header)
+    _enable_retry_filters(refused)
+    forwards = *_forward_envoys(cluster_header), _forward(cluster_header)
     return [*(_if_script_says("allowed", route) for route in forwards), refused]
 
 
@@ -135,9 +139,9 @@ def _if_script_says(key: str, route: pb.Route) -> pb.Route:
     return route
 
 
-def add_script(route: pb.Route, source: pb.InlineString) -> None:
+def add_script(route: pb.Route, source: pb.InlineString, name: str = LUA_FILTER) -> None:
     config = packed("extensions.filters.http.lua.v3.LuaPerRoute", pb.LuaPerRoute(source_code=source))
-    route.typed_per_filter_config[LUA_FILTER].CopyFrom(config)
+    route.typed_per_filter_config[name].CopyFrom(config)
 
 
 def admitting_script(method: str) -> pb.InlineString:
@@ -188,24 +192,52 @@ def _forward(cluster_header: str) -> pb.Route:
                 )
             ],
             # If Envoy could not connect to a Pod, it has sent nothing yet, so it can safely try another Pod.
-            retry_policy=retries("connect-failure", 3, _OTHER_PLACE),
+            retry_policy=retries("connect-failure", _RETRIES, _OTHER_PLACE),
         ),
     )
 
 
-def _forward_envoys(cluster_header: str) -> pb.Route:
-    """Return a route for the tunnels of Envoys, whose script may choose the cluster's copy for them."""
-    route = _forward(cluster_header)
-    route.match.headers.append(FROM_ENVOY)
-    route.response_headers_to_add.append(chosen_group())
-    source = script(
-        "choose_balancer", NAME_HEADER=cluster_header, FOR_ENVOYS=FOR_ENVOYS, GROUP_HEADER=GROUP_HEADER
-    )
+def _forward_envoys(cluster_header: str) -> tuple[pb.Route, pb.Route]:
+    """Return two routes for the tunnels of Envoys. The script of the second may choose the cluster's copy.
+
+    Envoy does not ask that script again for a retry, but since 1.39 it takes an untried weighted cluster.
+    So the first route then takes over: the copy has almost all weight, and the retries use round robin.
+    """
+    in_copy, route = _if_script_says("uses_copy", _forward("")), _forward(cluster_header)
+    for each in (in_copy, route):
+        each.match.headers.append(FROM_ENVOY)
+        each.response_headers_to_add.append(chosen_group())
+    for header, weight in [(_CHOSEN_HEADER, 10**9), *[(cluster_header, 1)] * _RETRIES]:
+        in_copy.route.weighted_clusters.clusters.add(cluster_header=header, weight=UInt32Value(value=weight))
+    in_copy.route.retry_policy.refresh_cluster_on_retry = True
+    _enable_retry_filters(route)
+    source = script("choose_balancer", NAME_HEADER=cluster_header, FOR_ENVOYS=FOR_ENVOYS)
     plugin = route.route.inline_cluster_specifier_plugin.extension
     plugin.name = "envoy.router.cluster_specifier_plugin.lua"
     config = pb.LuaClusterSpecifier(source_code=source)
     plugin.typed_config.CopyFrom(packed("extensions.router.cluster_specifiers.lua.v3.LuaConfig", config))
-    return route
+    return in_copy, route
+
+
+def retry_filters() -> list[pb.Filter]:
+    """Return the last filters before the router. They run only if a request's first route enables them."""
+    filters = [
+        http_filter("header_mutation.v3.HeaderMutation", name=_NOTE_CHOICE),
+        http_filter("lua.v3.Lua", name=_LEAVE_COPY),
+    ]
+    for each in filters:
+        each.disabled = True
+    return filters
+
+
+def _enable_retry_filters(route: pb.Route) -> None:
+    note = pb.HeaderMutationPerRoute()
+    # An empty value overwrites nothing, and the caller must not choose the cluster.
+    note.mutations.request_mutations.add(remove=_CHOSEN_HEADER)
+    note.mutations.request_mutations.add(append=overwrite(_CHOSEN_HEADER, "%UPSTREAM_CLUSTER_RAW%"))
+    kind = "extensions.filters.http.header_mutation.v3.HeaderMutationPerRoute"
+    route.typed_per_filter_config[_NOTE_CHOICE].CopyFrom(packed(kind, note))
+    add_script(route, script("leave_copy", CHOSEN_HEADER=_CHOSEN_HEADER, FOR_ENVOYS=FOR_ENVOYS), _LEAVE_COPY)
 
 
 def retries(causes: str, count: int, priority: pb.Extension | None = None) -> pb.RetryPolicy:

@@ -5,13 +5,25 @@ from collections import Counter
 from contextlib import AsyncExitStack
 
 import pytest
+from cryptography import x509
 
 from peerd.demo.hbone import Caller, Receiver
+from peerd.gateway.envoy_groups import GROUP_HEADER
 from peerd.model.address import Locality, parse_ip
-from peerd.model.gateway_config import GatewayEndpoint, GatewayPlace
+from peerd.model.audience import Audience
+from peerd.model.gateway_config import (
+    CHOSEN_CLUSTERS,
+    FOR_ENVOYS,
+    PAST_WAYPOINT,
+    GatewayCluster,
+    GatewayEndpoint,
+    GatewayPlace,
+)
+from peerd.transport.tls import public_key_sha256
+from peerd.transport.tunnels import RefusedError
 from tests.support.builders.identities import material
 from tests.support.fakes.hand_made import open_tunnel
-from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.envoys import StaticEnvoy, all_rules
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
 from tests.support.waiting import until
@@ -20,6 +32,8 @@ NAME = "reviews.shop.mesh.internal:80"
 REVIEWS = "spiffe://cluster.local/ns/shop/sa/reviews"
 FRONT = "spiffe://cluster.local/ns/web/sa/front"
 OF_ENVOY = {"x-istio-source": "gateway"}
+OF_WAYPOINT = {"x-istio-source": "waypoint"}
+FOR_V1 = OF_ENVOY | {GROUP_HEADER: "version=v1"}
 HERE, NEAR, FAR = Locality("r1", "a"), Locality("r1", "b"), Locality("r2", "c")
 
 
@@ -55,6 +69,14 @@ async def test_calls_are_spread_by_weight_over_all_places(tmp_path):
     assert {each: round(answers[each] / 20) for each in weights} == weights
 
 
+async def say_address(reader, writer):
+    writer.write(writer.get_extra_info("sockname")[0].encode())
+    try:
+        await reader.read()
+    finally:
+        writer.close()
+
+
 @pytest.fixture
 async def uneven(tmp_path):
     """Seven Pods behind a gateway. Six have three idle tunnels of Envoys each, and the last has none."""
@@ -62,13 +84,6 @@ async def uneven(tmp_path):
     pods = [f"{block}.{10 + number}" for number in range(7)]
     gateway = StaticEnvoy(tmp_path, {NAME: pods})
     caller = material(gateway.ca, FRONT)
-
-    async def say_address(reader, writer):
-        writer.write(writer.get_extra_info("sockname")[0].encode())
-        try:
-            await reader.read()
-        finally:
-            writer.close()
 
     async def connect(headers, stays):
         """Open a tunnel, and return the number of its Pod."""
@@ -102,3 +117,50 @@ async def test_the_lasting_tunnels_of_envoys_go_to_the_pod_that_has_the_fewest(u
 async def test_short_tunnels_do_not_all_go_to_that_pod(uneven, headers):
     pods = Counter([await uneven(headers, False) for _ in range(140)])
     assert max(pods.values()) < 2 * 20
+
+
+@pytest.mark.parametrize("dead", [1, 2])
+@pytest.mark.parametrize(
+    ("prefix", "headers"),
+    [("", {}), ("", OF_ENVOY), ("", FOR_V1), (CHOSEN_CLUSTERS, OF_ENVOY), (PAST_WAYPOINT, OF_WAYPOINT)],
+    ids=["ztunnel", "envoy", "subset", "export-to", "past-waypoint"],
+)
+async def test_no_tunnel_fails_for_a_dead_pod_although_it_has_the_fewest(tmp_path, prefix, headers, dead):
+    """The last Pod has another version, so no retry for the subset may reach it."""
+    block = address_block()
+    *of_v1, of_v2 = pods = [f"{block}.{10 + number}" for number in range(4)]
+    gateway = StaticEnvoy(tmp_path, {prefix + NAME: pods})
+    caller, answers = material(gateway.ca, FRONT), set()
+    issuer = x509.load_pem_x509_certificates(caller.certificate_chain)[1]
+    ours = Audience(own_issuer=public_key_sha256(issuer))
+    gateway.audiences = {NAME: ours} if prefix == CHOSEN_CLUSTERS else {}
+    gateway.groups = dict.fromkeys(of_v1, "version=v1") | {of_v2: "version=v2"}
+    async with AsyncExitStack() as stack:
+        for pod in pods[dead:]:
+            await stack.enter_async_context(await asyncio.start_server(say_address, pod, 15008))
+        await stack.enter_async_context(gateway.running(concurrency=2))
+        if prefix == PAST_WAYPOINT:
+            grant = GatewayCluster(prefix + NAME, "", ours, waypoints=(FRONT,))
+            await gateway.load_rules(all_rules((), None, {}, (), (), past_waypoints=[grant]))
+        for _ in range(20):
+            tunnel = await stack.enter_async_context(open_tunnel(gateway.hbone, caller, NAME, headers))
+            answers.add((await tunnel.read()).decode())
+    assert answers == set((of_v1 if headers is FOR_V1 else pods)[dead:])
+
+
+@pytest.mark.parametrize("name", [NAME, "unknown.shop.mesh.internal:80"])
+@pytest.mark.parametrize("headers", [{}, OF_ENVOY], ids=["ztunnel", "envoy"])
+async def test_a_caller_cannot_name_the_cluster_of_its_tunnel(tmp_path, headers, name):
+    block, hidden = address_block(), PAST_WAYPOINT + NAME
+    gateway = StaticEnvoy(tmp_path, {NAME: [f"{block}.10"], hidden: [f"{block}.11"]})
+    forged = headers | {"x-peerd-chosen": FOR_ENVOYS + hidden}
+    async with (
+        await asyncio.start_server(say_address, [f"{block}.10", f"{block}.11"], 15008),
+        gateway.running(),
+    ):
+        try:
+            async with open_tunnel(gateway.hbone, material(gateway.ca, FRONT), name, forged) as tunnel:
+                answer = (await tunnel.read()).decode()
+        except RefusedError as refusal:
+            answer = refusal.status
+    assert answer == (f"{block}.10" if name == NAME else 503)

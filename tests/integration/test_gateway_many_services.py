@@ -134,7 +134,7 @@ async def test_the_old_rules_hold_until_all_new_tables_have_arrived(site, tmp_pa
 
 
 async def test_a_tunnel_outlasts_the_copy_for_envoys_which_returns_at_once(site, tmp_path):
-    """A new waypoint removes the copy, and so does an upgrade. Without the copy, no group is served."""
+    """A new waypoint removes the copy, and so does an upgrade. A waypoint's Pods are in no group."""
 
     async def clusters():
         return (await ask(tmp_path, "GET", "/clusters")).splitlines()

@@ -132,8 +132,8 @@ async def test_a_tunnel_reaches_the_pods_of_its_group_or_none(tmp_path):
         assert (await reached(GONE), await reached(UNUSED)) == (503, 503)
         forged = {"x-istio-source": "gateway", GROUP_HEADER: "version=v10", PORT_HEADER: str(FOR_WAYPOINT)}
         assert await reached(STABLE, headers=forged) == {"v1"}
-        # Without Envoy's header, the gateway takes any Pod and confirms nothing, like one of release 0.8.
-        assert await reached(15008, headers={GROUP_HEADER: "version=v2"}) != 503
+        # Without Envoy's header, the gateway confirms nothing, like one of release 0.8.
+        assert await reached(15008, headers={GROUP_HEADER: "version=v1"}) == {"v1", "beta"}
         assert await reached(V1, headers={}) == 503
 
 

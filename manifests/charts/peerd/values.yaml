@@ -42,7 +42,7 @@ replicas: 2
 
 # small: 5,000 Pods and 20 peers; medium: 50,000 Pods and 200 peers; large: 2,000 peers.
 # With two peers, peerd's request covers 500, 2,400 or 8,000 shared Services behind waypoints, but the gateways'
-# only 300. xlarge is large with gateways for 10,000. `peerd check` names the size to take.
+# only 300. xlarge is large with gateways for 9,000. `peerd check` names the size to take.
 size: small
 # If set, this overrides the size for peerd, but not for the gateways.
 resources: {}

@@ -559,13 +559,26 @@ class HeaderValueOption(_message.Message):
 class HeaderMutations(_message.Message):
     __slots__ = ("mutations",)
     class HeaderMutation(_message.Message):
-        __slots__ = ("append",)
+        __slots__ = ("remove", "append")
+        REMOVE_FIELD_NUMBER: _ClassVar[int]
         APPEND_FIELD_NUMBER: _ClassVar[int]
+        remove: str
         append: HeaderValueOption
-        def __init__(self, append: _Optional[_Union[HeaderValueOption, _Mapping]] = ...) -> None: ...
+        def __init__(self, remove: _Optional[str] = ..., append: _Optional[_Union[HeaderValueOption, _Mapping]] = ...) -> None: ...
     MUTATIONS_FIELD_NUMBER: _ClassVar[int]
     mutations: _containers.RepeatedCompositeFieldContainer[HeaderMutations.HeaderMutation]
     def __init__(self, mutations: _Optional[_Iterable[_Union[HeaderMutations.HeaderMutation, _Mapping]]] = ...) -> None: ...
+
+class HeaderMutationPerRoute(_message.Message):
+    __slots__ = ("mutations",)
+    class Mutations(_message.Message):
+        __slots__ = ("request_mutations",)
+        REQUEST_MUTATIONS_FIELD_NUMBER: _ClassVar[int]
+        request_mutations: _containers.RepeatedCompositeFieldContainer[HeaderMutations.HeaderMutation]
+        def __init__(self, request_mutations: _Optional[_Iterable[_Union[HeaderMutations.HeaderMutation, _Mapping]]] = ...) -> None: ...
+    MUTATIONS_FIELD_NUMBER: _ClassVar[int]
+    mutations: HeaderMutationPerRoute.Mutations
+    def __init__(self, mutations: _Optional[_Union[HeaderMutationPerRoute.Mutations, _Mapping]] = ...) -> None: ...
 
 class HeaderToMetadata(_message.Message):
     __slots__ = ("request_rules",)
@@ -695,7 +708,7 @@ class PreviousPrioritiesConfig(_message.Message):
     def __init__(self, update_frequency: _Optional[int] = ...) -> None: ...
 
 class RetryPolicy(_message.Message):
-    __slots__ = ("retry_on", "num_retries", "retry_priority", "retry_host_predicate", "host_selection_retry_max_attempts", "retry_back_off")
+    __slots__ = ("retry_on", "num_retries", "retry_priority", "retry_host_predicate", "host_selection_retry_max_attempts", "retry_back_off", "refresh_cluster_on_retry")
     class RetryBackOff(_message.Message):
         __slots__ = ("base_interval", "max_interval")
         BASE_INTERVAL_FIELD_NUMBER: _ClassVar[int]
@@ -709,23 +722,27 @@ class RetryPolicy(_message.Message):
     RETRY_HOST_PREDICATE_FIELD_NUMBER: _ClassVar[int]
     HOST_SELECTION_RETRY_MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     RETRY_BACK_OFF_FIELD_NUMBER: _ClassVar[int]
+    REFRESH_CLUSTER_ON_RETRY_FIELD_NUMBER: _ClassVar[int]
     retry_on: str
     num_retries: _wrappers_pb2.UInt32Value
     retry_priority: Extension
     retry_host_predicate: _containers.RepeatedCompositeFieldContainer[Extension]
     host_selection_retry_max_attempts: int
     retry_back_off: RetryPolicy.RetryBackOff
-    def __init__(self, retry_on: _Optional[str] = ..., num_retries: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., retry_priority: _Optional[_Union[Extension, _Mapping]] = ..., retry_host_predicate: _Optional[_Iterable[_Union[Extension, _Mapping]]] = ..., host_selection_retry_max_attempts: _Optional[int] = ..., retry_back_off: _Optional[_Union[RetryPolicy.RetryBackOff, _Mapping]] = ...) -> None: ...
+    refresh_cluster_on_retry: bool
+    def __init__(self, retry_on: _Optional[str] = ..., num_retries: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., retry_priority: _Optional[_Union[Extension, _Mapping]] = ..., retry_host_predicate: _Optional[_Iterable[_Union[Extension, _Mapping]]] = ..., host_selection_retry_max_attempts: _Optional[int] = ..., retry_back_off: _Optional[_Union[RetryPolicy.RetryBackOff, _Mapping]] = ..., refresh_cluster_on_retry: _Optional[bool] = ...) -> None: ...
 
 class WeightedCluster(_message.Message):
     __slots__ = ("clusters",)
     class Entry(_message.Message):
-        __slots__ = ("name", "weight")
+        __slots__ = ("name", "weight", "cluster_header")
         NAME_FIELD_NUMBER: _ClassVar[int]
         WEIGHT_FIELD_NUMBER: _ClassVar[int]
+        CLUSTER_HEADER_FIELD_NUMBER: _ClassVar[int]
         name: str
         weight: _wrappers_pb2.UInt32Value
-        def __init__(self, name: _Optional[str] = ..., weight: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
+        cluster_header: str
+        def __init__(self, name: _Optional[str] = ..., weight: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., cluster_header: _Optional[str] = ...) -> None: ...
     CLUSTERS_FIELD_NUMBER: _ClassVar[int]
     clusters: _containers.RepeatedCompositeFieldContainer[WeightedCluster.Entry]
     def __init__(self, clusters: _Optional[_Iterable[_Union[WeightedCluster.Entry, _Mapping]]] = ...) -> None: ...

@@ -158,15 +158,17 @@ def test_the_route_names_no_service():
     (host,) = routes.virtual_hosts
     assert list(host.domains) == ["*"]
     assert [each.name for each in host.routes] == [
+        "past-waypoint",  # once the copy is chosen
         "past-waypoint",
         "waypoint-refused",
         "egress-denied",
+        "exported",  # for Envoys, once the copy is chosen
         "exported",  # for Envoys
         "exported",
         "malformed-authority",
         "not-connect",
     ]
-    assert host.routes[4].route.cluster_header == ":authority"
+    assert host.routes[6].route.cluster_header == ":authority"
 
 
 @pytest.mark.parametrize("name", [NAME, "a.b:1", "x-1.y.z.example:65535", "a.b.svc.cluster.local:80"])
