@@ -17,6 +17,7 @@ from envoy.config.listener.v3 import listener_pb2
 from envoy.config.route.v3 import route_pb2
 from envoy.extensions.access_loggers.filters.cel.v3 import cel_pb2  # noqa: F401 (for Any)
 from envoy.extensions.access_loggers.stream.v3 import stream_pb2  # noqa: F401
+from envoy.extensions.filters.http.header_mutation.v3 import header_mutation_pb2 as filter_pb2  # noqa: F401
 from envoy.extensions.filters.http.header_to_metadata.v3 import header_to_metadata_pb2  # noqa: F401
 from envoy.extensions.filters.http.lua.v3 import lua_pb2  # noqa: F401
 from envoy.extensions.filters.http.router.v3 import router_pb2  # noqa: F401
@@ -55,6 +56,7 @@ NEWER_THAN_THE_MESSAGES = {  # a real Envoy tests them
     "envoy.config.listener.v3.Listener: 37",  # tcp_keepalive
     "envoy.config.core.v3.Http2ProtocolOptions: 21",  # stream_reset_burst
     "envoy.config.core.v3.Http2ProtocolOptions: 22",  # stream_reset_rate
+    "envoy.config.route.v3.RetryPolicy: 14",  # refresh_cluster_on_retry
 }
 
 
