@@ -50,6 +50,8 @@ _INTERNAL_LISTENERS = {  # bridges are such listeners
     "typed_config": {"@type": f"{TYPES}extensions.bootstrap.internal_listener.v3.InternalListener"},
 }
 _ADS = {"ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s"}
+# By default, Envoy would miss new Pods for up to 30 s after peerd has returned.
+_REDIAL = {"retry_back_off": {"base_interval": "0.5s", "max_interval": "2s"}}
 
 
 def bootstrap(settings: GatewaySettings) -> str:
@@ -79,7 +81,7 @@ def bootstrap(settings: GatewaySettings) -> str:
                 "api_type": "DELTA_GRPC",
                 "transport_api_version": "V3",
                 "set_node_on_first_message_only": True,
-                "grpc_services": [{"envoy_grpc": {"cluster_name": XDS_CLUSTER}}],
+                "grpc_services": [{"envoy_grpc": {"cluster_name": XDS_CLUSTER, "retry_policy": _REDIAL}}],
             },
             "cds_config": _ADS,
             "lds_config": _ADS,
