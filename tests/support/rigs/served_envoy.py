@@ -44,7 +44,7 @@ class ServedEnvoy:
 async def served_envoy(folder: Path, block: str) -> AsyncIterator[ServedEnvoy]:
     """Run both until the block ends. The Envoy has the address `<block>.1`."""
     store, registry, ca = ResourceStore(TYPES, "test"), ConnectionRegistry(), make_ca(folder)
-    gateway, log = SpiffeId("cluster.local", "istio-system", ACCOUNT), folder / "envoy.log"
+    gateway = SpiffeId("cluster.local", "istio-system", ACCOUNT)
     service = AdsService(
         store,
         gateway_rules(),
@@ -61,16 +61,25 @@ async def served_envoy(folder: Path, block: str) -> AsyncIterator[ServedEnvoy]:
         {DELTA_METHOD: service.handlers[DELTA_METHOD]},
         tls=FixedTls(material(ca, str(CONTROL_PLANE))),
     )
-    given = settings(folder, xds=await server.start(), block=block)
+    try:
+        async with envoy_process(folder, block, ca, await server.start()) as log:
+            yield ServedEnvoy(ca, log, registry, store, service)
+    finally:
+        await server.close(0)
+        await service.close()
+
+
+@contextlib.asynccontextmanager
+async def envoy_process(folder: Path, block: str, ca: CaBundle, xds: str) -> AsyncIterator[Path]:
+    """Run a gateway's Envoy that connects to the xDS server at *xds*. Yield the path of its log."""
+    given, log = settings(folder, xds=xds, block=block), folder / "envoy.log"
     prepare(ca, given)
     with log.open("wb") as output:
         process = await asyncio.create_subprocess_exec(
             envoy(), *envoy_command(given.concurrency), cwd=folder, stdout=output, stderr=output
         )
     try:
-        yield ServedEnvoy(ca, log, registry, store, service)
+        yield log
     finally:
         process.terminate()
         await process.wait()
-        await server.close(0)
-        await service.close()
