@@ -50,7 +50,7 @@ _INTERNAL_LISTENERS = {  # bridges are such listeners
     "typed_config": {"@type": f"{TYPES}extensions.bootstrap.internal_listener.v3.InternalListener"},
 }
 _ADS = {"ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s"}
-# By default, Envoy would miss new Pods for up to 30 s after peerd has returned.
+# Envoy's default back-off grows to 30 s. So it would reconnect late after an outage, and miss new Pods.
 _REDIAL = {"retry_back_off": {"base_interval": "0.5s", "max_interval": "2s"}}
 
 

@@ -128,7 +128,7 @@ def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     refused = refusal(NOT_CHOSEN, 503, connect(_VALID_AUTHORITY))
     refused.metadata.filter_metadata[LUA_FILTER].update(lists)
     add_script(refused, admitting_script(unknown_cas.METHOD))
-    _enable_retry_filters(refused)
+    _enable_retry_filters(refused)  # requests start on this route, so it decides which filters run
     forwards = *_forward_envoys(cluster_header), _forward(cluster_header)
     return [*(_if_script_says("allowed", route) for route in forwards), refused]
 
@@ -232,7 +232,7 @@ def retry_filters() -> list[pb.Filter]:
 
 def _enable_retry_filters(route: pb.Route) -> None:
     note = pb.HeaderMutationPerRoute()
-    # An empty value overwrites nothing, and the caller must not choose the cluster.
+    # Remove the header first. If there is no cluster, nothing overwrites it, and the caller could choose one.
     note.mutations.request_mutations.add(remove=_CHOSEN_HEADER)
     note.mutations.request_mutations.add(append=overwrite(_CHOSEN_HEADER, "%UPSTREAM_CLUSTER_RAW%"))
     kind = "extensions.filters.http.header_mutation.v3.HeaderMutationPerRoute"
