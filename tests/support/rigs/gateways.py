@@ -6,11 +6,11 @@ out the address blocks.
 
 import asyncio
 import contextlib
-import json
 import os
 import random
-import re
 import signal
+import socket
+import sys
 import time
 import urllib.request
 from collections.abc import Iterable
@@ -247,14 +247,14 @@ class GatewayReplica:
         await until(lambda: asyncio.to_thread(is_ready), what=self.log.read_text, pause=0.05)
 
     async def until_listening(self) -> None:
-        """Envoy can be ready before peerd has read the Gateway file that lists this replica's address."""
-        count = re.compile(r"^envoy_listener_manager_total_listeners_active\S* (\d+)", re.MULTILINE)
-        static = len(json.loads((self.directory / "envoy.json").read_text())["static_resources"]["listeners"])
-        await until(
-            lambda: asyncio.to_thread(self.stats),
-            lambda stats: int(count.search(stats)[1]) > static,
-            pause=0.1,
-        )
+        """Wait until the HBONE port is open. Ask the kernel, because a connection would appear in the log.
+
+        Envoy can be ready before peerd has read the Gateway file that lists this replica's address. It also
+        counts a listener as active before that takes connections.
+        """
+        host, port = self.hbone
+        row = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{port:04X} 00000000:0000 0A"
+        await until(lambda: row in Path("/proc/net/tcp").read_text(), what=self.log.read_text, pause=0.1)
 
     def status(self) -> int:
         """Return the HTTP status of the probe, or 0 if nothing listens."""
