@@ -5,7 +5,6 @@ import contextlib
 import resource
 import socket
 import sys
-from pathlib import Path
 
 import pytest
 
@@ -28,6 +27,7 @@ from tests.support.rigs.plain_tunnels import (
     passes,
 )
 from tests.support.rigs.ports import address_block
+from tests.support.tcp_sockets import ESTABLISHED, sockets_at
 from tests.support.waiting import PATIENCE, until
 
 WEB, STORE, BOTH = (f"{name}.shop.mesh.internal:80" for name in ("web", "store", "both"))
@@ -143,11 +143,8 @@ async def test_another_pod_is_tried_when_one_does_not_answer(site):
 @needs_proc
 @pytest.mark.parametrize("port", [15008, 15012, 15443])
 async def test_a_quiet_connection_gets_keepalives(site, port):
-    local = f"{socket.inet_aton(site.host)[::-1].hex()}:{port:04x}".upper()
-
     def is_probed_soon():
-        rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines())
-        timers = (row[5].split(":") for row in rows if (row[1], row[3]) == (local, "01"))
+        timers = (row[5].split(":") for row in sockets_at(site.host, port, ESTABLISHED))
         return any(kind == "02" and int(ticks, 16) < 60 * 100 for kind, ticks in timers)
 
     async with site.running():

@@ -9,8 +9,6 @@ import contextlib
 import os
 import random
 import signal
-import socket
-import sys
 import time
 import urllib.request
 from collections.abc import Iterable
@@ -31,6 +29,7 @@ from tests.support.rigs.forked import Forked
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import address_block, unused_ports
 from tests.support.skips import cannot_run
+from tests.support.tcp_sockets import LISTEN, sockets_at
 from tests.support.waiting import PATIENCE, until
 
 HBONE_PORT = 15008
@@ -250,11 +249,9 @@ class GatewayReplica:
         """Wait until the HBONE port is open. Ask the kernel, because a connection would appear in the log.
 
         Envoy can be ready before peerd has read the Gateway file that lists this replica's address. It also
-        counts a listener as active before that takes connections.
+        counts a listener as active before the listener accepts connections.
         """
-        host, port = self.hbone
-        row = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{port:04X} 00000000:0000 0A"
-        await until(lambda: row in Path("/proc/net/tcp").read_text(), what=self.log.read_text, pause=0.1)
+        await until(lambda: sockets_at(*self.hbone, LISTEN), what=self.log.read_text, pause=0.1)
 
     def status(self) -> int:
         """Return the HTTP status of the probe, or 0 if nothing listens."""
