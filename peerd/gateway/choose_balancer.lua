@@ -13,6 +13,8 @@ function envoy_on_route(handle)
   local least_request = FOR_ENVOYS .. round_robin
   local cluster = handle:getCluster(least_request)
   if not cluster then return round_robin end
+  -- In a rollback, Envoy gets the older clusters before the older routes. Then only the copy knows the groups.
+  if handle:headers():get(GROUP_HEADER) then return least_request end
 
   local now, open = math.floor(os.time() / WINDOW_SECONDS), cluster:numConnections()
   if now ~= window then window, seen = now, {} end

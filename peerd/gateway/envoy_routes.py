@@ -12,7 +12,7 @@ from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import unknown_cas
-from peerd.gateway.envoy_groups import chosen_group
+from peerd.gateway.envoy_groups import GROUP_HEADER, chosen_group
 from peerd.gateway.envoy_packing import http_filter, overwrite, packed, resource
 from peerd.limits import GATEWAY_ISSUERS, UNKNOWN_CA_S
 from peerd.model.audience import Audience
@@ -211,7 +211,9 @@ def _forward_envoys(cluster_header: str) -> tuple[pb.Route, pb.Route]:
         in_copy.route.weighted_clusters.clusters.add(cluster_header=header, weight=UInt32Value(value=weight))
     in_copy.route.retry_policy.refresh_cluster_on_retry = True
     _enable_retry_filters(route)
-    source = script("choose_balancer", NAME_HEADER=cluster_header, FOR_ENVOYS=FOR_ENVOYS)
+    source = script(
+        "choose_balancer", NAME_HEADER=cluster_header, FOR_ENVOYS=FOR_ENVOYS, GROUP_HEADER=GROUP_HEADER
+    )
     plugin = route.route.inline_cluster_specifier_plugin.extension
     plugin.name = "envoy.router.cluster_specifier_plugin.lua"
     config = pb.LuaClusterSpecifier(source_code=source)

@@ -7,7 +7,9 @@ from contextlib import AsyncExitStack
 import pytest
 from cryptography import x509
 
+from peerd.api.envoy import gateway_pb2 as pb
 from peerd.demo.hbone import Caller, Receiver
+from peerd.gateway import envoy_clusters
 from peerd.gateway.envoy_groups import GROUP_HEADER
 from peerd.model.address import Locality, parse_ip
 from peerd.model.audience import Audience
@@ -23,6 +25,7 @@ from peerd.transport.tls import public_key_sha256
 from peerd.transport.tunnels import RefusedError
 from tests.support.builders.identities import material
 from tests.support.fakes.hand_made import open_tunnel
+from tests.support.rigs import envoys
 from tests.support.rigs.envoys import StaticEnvoy, all_rules
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
@@ -146,6 +149,28 @@ async def test_no_tunnel_fails_for_a_dead_pod_although_it_has_the_fewest(tmp_pat
             tunnel = await stack.enter_async_context(open_tunnel(gateway.hbone, caller, NAME, headers))
             answers.add((await tunnel.read()).decode())
     assert answers == set((of_v1 if headers is FOR_V1 else pods)[dead:])
+
+
+async def test_short_tunnels_stay_in_their_group_during_a_rollback(tmp_path, monkeypatch):
+    """Envoy gets clusters before routes. Of 0.12.0's clusters, only the copy for Envoys has groups."""
+
+    def of_last_release(cluster, *, for_envoys):
+        with monkeypatch.context() as patch:
+            if not for_envoys:
+                patch.setattr(envoy_clusters, "BY_GROUP", pb.Cluster.LbSubsetConfig())
+            return envoy_clusters.encode_cluster(cluster, for_envoys=for_envoys)
+
+    monkeypatch.setattr(envoys, "encode_cluster", of_last_release)
+    block = address_block()
+    of_v1, of_v2 = pods = [f"{block}.10", f"{block}.11"]
+    gateway = StaticEnvoy(tmp_path, {NAME: pods})
+    gateway.groups = {of_v1: "version=v1", of_v2: "version=v2"}
+    caller, answers = material(gateway.ca, FRONT), set()
+    async with await asyncio.start_server(say_address, pods, 15008), gateway.running():
+        for _ in range(40):
+            async with open_tunnel(gateway.hbone, caller, NAME, FOR_V1) as tunnel:
+                answers.add((await tunnel.read()).decode())
+    assert answers == {of_v1}
 
 
 @pytest.mark.parametrize("name", [NAME, "unknown.shop.mesh.internal:80"])
