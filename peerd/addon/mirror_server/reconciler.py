@@ -136,6 +136,7 @@ class SecretReconciler:
                 is_ignored=self._is_held_elsewhere(desired),
                 may_add_id=now - self._removed_at >= TAKEN_SECONDS,
             )
+            wanted |= {key: old for key, old in self.entries_of(name).items() if self._is_awaited(old)}
         if self.removal_needs_restart and credentials is not None:
             # A peer that has gone keeps its id, with an empty mirror.
             gone = (
@@ -188,6 +189,15 @@ class SecretReconciler:
             return self._is_ignored(entry)
         of_peers = (to for to in (self._entries or {}).values() if to and to.name not in {*OWN_MIRRORS, WAKE})
         return self._is_ignored(entry) and any(map(self._is_ignored, of_peers))
+
+    def _is_awaited(self, entry: SecretEntry | None) -> bool:
+        """Return whether an istiod may still wait for its first list of *entry*, as after an outage.
+
+        If that id goes now, istiod can hang while it removes the cluster, and then ignores the Secret.
+        """
+        if entry is None or entry.credentials.url != self.url:
+            return False
+        return not (self._readers.is_partly_read(entry) or self._is_ignored(entry))
 
     def _is_ignored(self, entry: SecretEntry) -> bool:
         """Return whether the deadline has passed by which all istiods should have begun to read *entry*."""

@@ -38,6 +38,7 @@ class Cluster:
     def __init__(self, *real):
         self.now, self.data, self.annotations = 2e9, {}, {}
         self.real, self.taken = set(real), {}
+        self.waiting = set()  # ids that istiod knows, but has not asked for since an outage
         self.peers, self.agents = {"west": PeerSyncState()}, ()
         self.restart()
 
@@ -60,7 +61,9 @@ class Cluster:
             )
             if not self.now % 3:
                 self._istiod()
-            counts = {} if is_away else {entry.reader_key: [1] * 6 for entry in self.taken.values()}
+            self.waiting &= self.data.keys()
+            read = (entry for key, entry in self.taken.items() if key not in self.waiting)
+            counts = {} if is_away else {entry.reader_key: [1] * 6 for entry in read}
             versions = tuple(map(version_of_istiod, self.agents))
             self.readers.update(ReplicaReport(counts, versions=versions), self.now)
             self.keeper.follow_readers(self.peers)
@@ -142,6 +145,22 @@ def test_nothing_moves_while_istiod_waits_after_an_outage():
     cluster.run(10)
     cluster.restart()
     assert cluster.run(120, is_away=True) == ["west"]
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_an_old_id_stays_while_istiod_may_still_wait_for_its_first_list(returns):
+    """A real istiod 1.31.6 read no change of the Secret after such a removal."""
+    cluster = Cluster()
+    cluster.run(10)
+    cluster.waiting = {"west"}
+    cluster.restart()
+    CAUSES["request"](cluster)
+    assert cluster.run(60) == ["west", "west-peerd"]
+    assert not cluster.keeper.is_replaced()
+    if returns:
+        cluster.waiting.clear()
+    assert cluster.run(25 if returns else 100) == ["west"]
+    assert cluster.keeper.is_replaced()
 
 
 def test_an_empty_cluster_comes_and_goes_after_a_first_list_that_may_be_late():
