@@ -49,6 +49,7 @@ class SecretReconciler:
         self._second_ids: set[str] = set()
         self._added: dict[str, float] = {}  # by reader key; -inf if this process found it at its start
         self._due: dict[str, float] = {}  # by reader key: when it counts as ignored
+        self._asked_for: set[str] = set()  # the reader keys that this process has seen every istiod watch
         self._removed_at = clock.monotonic()
         self._wake_at: list[float] = []
 
@@ -74,6 +75,7 @@ class SecretReconciler:
         added, timeout = (-math.inf, _KNOWN_ID_TIMEOUT) if before is None else (now, _NEW_ID_TIMEOUT)
         self._added = {reader_key: self._added.get(reader_key, added) for reader_key in reader_keys}
         self._due = {reader_key: self._due.get(reader_key, now + timeout) for reader_key in reader_keys}
+        self._asked_for.intersection_update(reader_keys)
 
     def follow_readers(self, peers: Mapping[str, PeerSyncState]) -> None:
         """Postpone the deadlines after which entries count as ignored by istiod.
@@ -87,6 +89,7 @@ class SecretReconciler:
                 self._due[entry.reader_key] = max(self._due[entry.reader_key], now + _NEW_ID_TIMEOUT)
             elif readers.is_partly_read(entry):
                 self._due[entry.reader_key] = now + _KNOWN_ID_TIMEOUT
+                self._asked_for.add(entry.reader_key)
 
     def skip(self, seconds: float) -> None:
         """Postpone all deadlines for istiod by *seconds*, for which this process was paused."""
@@ -195,7 +198,7 @@ class SecretReconciler:
 
         If that id goes now, istiod can hang while it removes the cluster, and then ignores the Secret.
         """
-        if entry is None or entry.credentials.url != self.url:
+        if entry is None or entry.credentials.url != self.url or entry.reader_key in self._asked_for:
             return False
         return not (self._readers.is_partly_read(entry) or self._is_ignored(entry))
 
